@@ -1,4 +1,4 @@
-"""Compare a StatefulSet's pod with its successor."""
+"""Compare a pod with its successor."""
 
 from __future__ import annotations
 
@@ -34,6 +34,18 @@ def has_same_spec(older: bytes, newer: bytes) -> bool:
     changed = {label for label, _ in _labels(older).items() ^ _labels(newer).items()}
     changed = {label for label in changed if not _PLACE_LABEL.fullmatch(label)}
     return not changed or changed <= {*_labels_of_others(older), *_labels_of_others(newer)}
+
+
+def without_affinity(pod: bytes) -> bytes:
+    """Drop the affinity by which a DaemonSet's controller ties each pod to its Node."""
+    return patch_object("PodScheduling", pod, {"spec": {"affinity": None}})
+
+
+def pod_template(kind: str, workload: bytes) -> object:
+    """Return the template of a Deployment or a DaemonSet, only for a comparison. Raises ObjectError."""
+    if workload.startswith(PROTOBUF_PREFIX):
+        return wire.nested(memoryview(read_any_kind(workload).raw.spec), 3 if kind == "Deployment" else 2)
+    return read_document(workload).get("spec", {}).get("template")
 
 
 def _owners(pod: bytes) -> list[str]:

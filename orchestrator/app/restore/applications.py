@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import re
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -22,8 +23,11 @@ from orchestrator.core.applications.departed import departed_workers
 from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify, with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.kept_pods import may_keep_pods
 from orchestrator.core.applications.parking import unseen_replacements
+from orchestrator.core.applications.successors import possible_successors
 from orchestrator.core.cost.comparison import stopped_at_latest
+from orchestrator.core.cost.live_keys import VALUES_PER_PAGE
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, HostWorkloads
@@ -44,7 +48,7 @@ _MAX_DEFAULT_DOWNLOAD_BYTES = 64 << 20
 """The largest database that is downloaded without `--protect`. A larger one would delay the restore."""
 _MAX_RESIZE_CANDIDATES = 256
 """The number of changed pods that are read only to find a resize. They take about 2 MB."""
-_RESIZE_SEARCH_S = 10
+_OPTIONAL_READ_S = 10
 _NUMBERED = re.compile(r".*-\d+")
 
 
@@ -142,7 +146,32 @@ async def _gather_forecast_input(
         may_be_restored=is_after_restore(checked, costing),
         inherited=inherited,
     )
-    return _skip_departed(cluster, with_earlier_restore(forecast_input, costing.cost, _open_restore(checked)))
+    forecast_input = with_earlier_restore(forecast_input, costing.cost, _open_restore(checked))
+    member = own.get(costing.cost.compared_with)
+    if live and member and forecast_input.has_member and may_keep_pods(forecast_input):
+        successors = await _read_successors(cluster, member, costing, scan.outlines, live)
+        forecast_input = replace(forecast_input, live=live.with_changes(successors))
+    return _skip_departed(cluster, forecast_input)
+
+
+async def _read_successors(
+    cluster: Cluster, member: HostFacts, costing: DetailedCost, snapshot: OutlineStore, live: OutlineStore
+) -> dict[bytes, bytes | None]:
+    """Read as many as the time allows. The others restart."""
+    pods = defaultdict(list)
+    start = snapshot.etcd_key("Pod", "")
+    for key, change in (costing.outlined_changes or {}).items():
+        if key.startswith(start):
+            pods[change].append(key.removeprefix(start).decode(errors="replace"))
+    names = possible_successors(snapshot, pods[ChangeKind.CREATED], pods[ChangeKind.DELETED])
+    keys = [snapshot.etcd_key("Pod", name) for name in names if name not in live.names("Pod")]
+    values: dict[bytes, bytes | None] = {}
+    with suppress(ResponseError, TimeoutError):
+        async with asyncio.timeout(_OPTIONAL_READ_S):
+            for first in range(0, len(keys), VALUES_PER_PAGE):
+                page = keys[first : first + VALUES_PER_PAGE]
+                values |= await read_live_values(cluster, member, page, costing.cost.live_revision)
+    return values
 
 
 def _skip_departed(cluster: Cluster, forecast_input: ForecastInput) -> ForecastInput:
@@ -239,7 +268,7 @@ async def _read_changes(
         raise ResponseError(f"the objects on {member.host} cannot be read: {error}") from error
     candidates = [other_pods[name] for name in sorted(other_pods.keys() - created - names)[:_MAX_RESIZE_CANDIDATES]]
     with suppress(ResponseError, TimeoutError):  # the plan reports unread pods
-        async with asyncio.timeout(_RESIZE_SEARCH_S):
+        async with asyncio.timeout(_OPTIONAL_READ_S):
             values |= await read_live_values(cluster, member, candidates, costing.cost.live_revision)
     return snapshot.with_changes(values)
 

@@ -6,7 +6,7 @@ Until kubelet reports, the restored data sends that pod's requests to its old ad
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain
 
 from orchestrator.core.applications.dependencies import reverted_network_plugins
@@ -15,7 +15,8 @@ from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
-from orchestrator.kubernetes.outlines import Outline, Patch
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, Patch, as_mapping, read_outline
 
 
 def current_address(stored: str, actual: Sequence[str]) -> str | None:
@@ -26,6 +27,44 @@ def current_address(stored: str, actual: Sequence[str]) -> str | None:
     return same_family[0] if len(same_family) == 1 else None
 
 
+def moved_endpoints(forecast_input: ForecastInput, successors: Mapping[str, str]) -> Iterator[ProtectiveWrite]:
+    """Give the endpoints of each replaced pod to its successor. The rest of a slice follows its restored Service."""
+    snapshot = forecast_input.snapshot
+    live = forecast_input.live
+    if live is None or not successors:
+        return
+    for name, endpoint_slice in snapshot.items("EndpointSlice"):
+        namespace = name.partition("/")[0]
+        targets = (f"{namespace}/{endpoint.targetRef.name}" for endpoint in endpoint_slice.endpoints)
+        moved = {position: successors[pod] for position, pod in enumerate(targets) if pod in successors}
+        addressed = snapshot.get("EndpointSlice", name, "EndpointSliceAddresses") if moved else None
+        if addressed is None:
+            continue
+        service_name = as_mapping(endpoint_slice.metadata.labels).get("kubernetes.io/service-name")
+        service = snapshot.get("Service", f"{namespace}/{service_name}", "ServiceSelector")
+        selector = as_mapping(service.spec.selector if service else ())
+        patches = {str(at): _endpoint_of(live, pod, addressed.endpoints[at], selector) for at, pod in moved.items()}
+        yield patch_write(WriteKind.MOVE_ENDPOINTS, "EndpointSlicePlaces", name, {"endpoints": patches})
+
+
+def _endpoint_of(live: OutlineStore, name: str, old: Outline, selector: Mapping[str, str]) -> Patch:
+    """Leave the zone and the hints to the controller. Until then, kube-proxy ignores the Service's other hints."""
+    pod = read_outline("PodAddresses", live.value("Pod", name))
+    placed = read_outline("PodScheduling", live.value("Pod", name))
+    is_ipv6 = any(":" in address for address in old.addresses)
+    addresses = [entry.ip for entry in pod.status.podIPs if (":" in entry.ip) == is_ipv6]
+    # A label such as a database's role may have changed.
+    is_ready = bool(addresses) and selector.items() <= as_mapping(placed.metadata.labels).items()
+    return {
+        "addresses": addresses or list(old.addresses),
+        "conditions": {"ready": is_ready, "serving": is_ready},
+        "targetRef": {"name": name.partition("/")[2], "uid": pod.metadata.uid},
+        "nodeName": placed.spec.nodeName,
+        "zone": None,
+        "hints": None,
+    }
+
+
 class AddressForecast:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._forecast_input = forecast_input
@@ -34,8 +73,6 @@ class AddressForecast:
         self._users = {address: f"{pod.namespace}/{pod.name}" for pod in running for address in pod.addresses}
         self._changes: dict[str, dict[str, str | None]] = {}
         self._unmoved: set[str] = set()  # the addresses that their users already have in the snapshot
-        kept = forecast_input.placement.kept_pods if forecast_input.placement else ()
-        self._kept = {name: forecast_input.snapshot.get("Pod", name, "PodAddresses") for name in kept}
         for pod in running:
             with forecast_input.failures.examining(f"Pod {pod.namespace}/{pod.name}"):
                 name = f"{pod.namespace}/{pod.name}"
@@ -47,7 +84,7 @@ class AddressForecast:
                         self._changes[name] = changes
 
     def writes(self, parked: Collection[str]) -> tuple[ProtectiveWrite, ...]:
-        if not (self._forecast_input.can_park and (self._users or self._kept)):
+        if not (self._forecast_input.can_park and self._users):
             return ()
         writes = (*self._pod_writes(parked), *self._endpoint_writes())
         snapshot = self._forecast_input.snapshot
@@ -101,8 +138,6 @@ class AddressForecast:
             return None
         pod, old = f"{namespace}/{target.name}", endpoint.addresses[0]
         new = self._changes.get(pod, {}).get(old, old)
-        if kept := self._kept.get(pod):  # the endpoint is that of its predecessor
-            new = current_address(old, [entry.ip for entry in kept.status.podIPs])
         if new and new != old:
             return {"addresses": [new]}
         if new and old in self._unmoved:

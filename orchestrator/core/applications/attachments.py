@@ -27,6 +27,7 @@ from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.attachments import ATTACHMENT, NODE_ID, CsiDisk, new_attachment
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating
+from orchestrator.kubernetes.parked_pods import has_identity
 
 
 class AttachmentForecast:
@@ -140,9 +141,9 @@ class AttachmentForecast:
 
     @cached_property
     def _serving_nodes(self) -> set[str]:
-        """The Nodes of the pods that keep running."""
+        """The Nodes of the StatefulSets' pods that keep running."""
         kept = self._input.placement.kept_pods if self._input.placement else ()
-        return {pod.spec.nodeName for name in kept if (pod := self._copy.get("Pod", name))}
+        return {pod.spec.nodeName for name in kept if (pod := self._copy.get("Pod", name)) and has_identity(pod)}
 
     def _removal(self, disk: CsiDisk, volume: str, node: str) -> Iterator[ProtectiveWrite]:
         yield ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=disk.attachment_name(node), argument=volume)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from functools import cache
+from functools import cache, cached_property
 from typing import NamedTuple
 
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.kubernetes.demands import HOST_PORT, amounts, demands
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, as_mapping, as_selector
 from orchestrator.kubernetes.parked_pods import has_ended
@@ -32,7 +33,11 @@ class _Resident(NamedTuple):
         return False
 
 
-def without_crowding(forecast_input: ForecastInput, live: OutlineStore, kept: Mapping[str, str]) -> dict[str, str]:
+def without_crowding(
+    forecast_input: ForecastInput,
+    live: OutlineStore,
+    kept: Mapping[str, str | None],
+) -> dict[str, str | None]:
     """``kept`` has the predecessor of each pod. That returns if its successor makes way, and may displace another."""
     snapshot = forecast_input.snapshot
     staying = dict(kept)
@@ -56,12 +61,63 @@ def without_crowding(forecast_input: ForecastInput, live: OutlineStore, kept: Ma
             everyone[domain].append(pod)
             if _has_rule(pod, domain):
                 with_rule[domain].append(pod)
+    rooms = _Rooms(forecast_input, live, staying, residents)
     for pod in returning:  # it grows
         for domain in domains(pod.node):
             for other in (everyone if _has_rule(pod, domain) else with_rule)[domain]:
                 if other.name in staying and (pod.repels(other, domain[0]) or other.repels(pod, domain[0])):
-                    returning += _returning(forecast_input, [staying.pop(other.name)])
+                    returning += _returning(forecast_input, rooms.evict(other.name))
+        while excess := rooms.excess_replica(pod.node):
+            returning += _returning(forecast_input, rooms.evict(excess))
     return staying
+
+
+class _Rooms:
+    """What the copy binds to each Node. kubelet rejects the pods that exceed the Node's resources."""
+
+    def __init__(
+        self, forecast_input: ForecastInput, live: OutlineStore, staying: dict[str, str | None], kept: list[_Resident]
+    ) -> None:
+        self._snapshot = forecast_input.snapshot
+        self._live = live
+        self._staying = staying
+        self._replaced = set(staying.values())
+        self._demands = cache(lambda store, name: demands(store.get("Pod", name, "PodDemands")))
+        self._kept = defaultdict(list)
+        for pod in kept:
+            self._kept[pod.node].append(pod.name)
+
+    @cached_property
+    def _stored(self) -> dict[str, list[str]]:
+        by_node = defaultdict(list)
+        for name, pod in self._snapshot.items("Pod"):
+            if not has_ended(pod):
+                by_node[pod.spec.nodeName].append(name)
+        return by_node
+
+    def evict(self, name: str) -> list[str]:
+        """Return the predecessor, which returns."""
+        predecessor = self._staying.pop(name)
+        self._replaced.discard(predecessor)
+        return [predecessor] if predecessor else []
+
+    def excess_replica(self, node: str) -> str | None:
+        """Return a replica that has moved in, if the Node is too full. A StatefulSet's pod never makes way."""
+        kept = [name for name in self._kept[node] if name in self._staying]
+        replicas = [name for name in kept if self._staying[name] not in (None, name)]
+        replicas = [name for name in replicas if self._staying[name] not in self._stored[node]]
+        marks = self._live.get("Node", node, "NodeCapacity") if replicas else None
+        if marks is None:
+            return None
+        total = Counter[str]()
+        for name in kept:
+            total += self._demands(self._live, name)
+        for name in set(self._stored[node]) - self._replaced:
+            total += self._demands(self._snapshot, name)
+        room = amounts(marks.status.allocatable)
+        lacking = {key for key, amount in total.items() if amount > (1000 if key.startswith(HOST_PORT) else room[key])}
+        takers = [name for name in replicas if lacking.intersection(self._demands(self._live, name))]
+        return min(takers, key=lambda name: "dns" in name, default=None)
 
 
 def _has_rule(pod: _Resident, domain: tuple[str, str]) -> bool:

@@ -1,4 +1,4 @@
-"""The pods of StatefulSets that have only moved or restarted. Restarting them would revert nothing.
+"""The pods that have only moved or restarted. Restarting them would revert nothing.
 
 A pod stays only if all of that is known. Otherwise the snapshot's pod is restored, and `parking` keeps the two apart.
 """
@@ -14,12 +14,15 @@ from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.disk_locations import csi_disk
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_ranges import has_any, pod_cidrs
+from orchestrator.core.applications.successors import match_successors
 from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
+from orchestrator.core.text import join_names
 from orchestrator.kubernetes.attachments import LONGHORN
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import (
+    Outline,
     as_document,
     as_mapping,
     is_terminating,
@@ -30,24 +33,38 @@ from orchestrator.kubernetes.outlines import (
 from orchestrator.kubernetes.parked_pods import has_identity
 
 
-def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str]:
-    """Return the live pods that stay, each with the snapshot's pod whose place it takes."""
-    live = forecast_input.live
+def may_keep_pods(forecast_input: ForecastInput) -> bool:
+    """Return whether any pod could stay, whatever the live objects are."""
+    is_excluded = forecast_input.is_for_runbook or forecast_input.may_be_restored or forecast_input.restores_volumes
+    return not (is_excluded or why_no_pods(forecast_input))
+
+
+def why_no_pods(forecast_input: ForecastInput) -> str | None:
+    if plugins := reverted_network_plugins(forecast_input):
+        return f"the records of {join_names(plugins)} are reverted"
     # Only a run can see to a pod that moves again, and a saved plan cannot repeat a copy with live pods.
-    if live is None or forecast_input.is_for_runbook or forecast_input.is_saved:
-        return {}
-    if forecast_input.may_be_restored or forecast_input.restores_volumes or reverted_network_plugins(forecast_input):
+    return "this plan is saved" if forecast_input.is_saved else None
+
+
+def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str | None]:
+    """Return the live pods that stay, each with the snapshot's pod whose place it takes, if there is one."""
+    live = forecast_input.live
+    if live is None or not may_keep_pods(forecast_input):
         return {}
     numbered = (name for name in forecast_input.snapshot.names("Pod") if name.rpartition("-")[2].isdecimal())
     replaced = [name for name in numbered if forecast_input.is_replaced("Pod", name)]
-    if not replaced:
+    created = forecast_input.created("Pod")
+    if not (replaced or created):
         return {}
     chooser = _Chooser(forecast_input, live)
-    kept = {}
+    kept: dict[str, str | None] = {}
     for name in sorted(replaced):
         with forecast_input.failures.examining(f"Pod {name}"):
-            if chooser.is_serving(name) and chooser.has_only_moved(name):
+            pod = live.get("Pod", name)
+            if pod and has_identity(pod) and chooser.may_stay(name, pod) and chooser.is_like(name, name):
                 kept[name] = name
+    with forecast_input.failures.examining("the pods that have moved"):
+        kept |= match_successors(forecast_input, live, created, chooser.may_stay, chooser.is_like)
     return without_crowding(forecast_input, live, kept) if kept else {}
 
 
@@ -79,16 +96,22 @@ class _Chooser:
         self._volume_by_pvc = volumes_by_pvc(self._snapshot)
         self._reverted_marks = cache(partial(_reverted_marks, self._snapshot, live))
         self._lost_ranges = cache(lambda node: pod_cidrs(live, node) - pod_cidrs(self._snapshot, node))
+        self._has_same_data = cache(partial(has_same_data, self._snapshot, live))
         self._running: dict[str, set[tuple[str, str]]] = defaultdict(set)
         for node, pods in forecast_input.pods_by_node.items():
             for pod in pods:
                 if pod.containers:
                     self._running[f"{pod.namespace}/{pod.name}"].add((pod.uid, node))
 
-    def is_serving(self, name: str) -> bool:
+    def may_stay(self, name: str, pod: Outline) -> bool:
+        return self._is_serving(name, pod) and self._uses_nothing_reverted(name)
+
+    def is_like(self, name: str, predecessor: str) -> bool:
+        return has_same_spec(self._snapshot.value("Pod", predecessor), self._live.value("Pod", name))
+
+    def _is_serving(self, name: str, pod: Outline) -> bool:
         """Return whether the live pod is Ready on a Node that stays, and no host shows otherwise."""
-        pod = self._live.get("Pod", name)
-        if pod is None or not has_identity(pod) or is_terminating(pod) or "Ready" not in true_conditions(pod):
+        if is_terminating(pod) or "Ready" not in true_conditions(pod):
             return False
         node = pod.spec.nodeName
         if node not in self._snapshot.names("Node") or self._input.may_be_gone(node):
@@ -108,9 +131,7 @@ class _Chooser:
         pod = self._live.get("Pod", name, "PodAddresses") if lost else None
         return pod is not None and has_any(lost, [entry.ip for entry in pod.status.podIPs])
 
-    def has_only_moved(self, name: str) -> bool:
-        if not has_same_spec(self._snapshot.value("Pod", name), self._live.value("Pod", name)):
-            return False
+    def _uses_nothing_reverted(self, name: str) -> bool:
         pod = self._live.get("Pod", name, "PodBindings")
         if pod is None or pod.spec.resourceClaims:
             return False
@@ -125,7 +146,7 @@ class _Chooser:
             return False
         if not all(self._has_same_volume(f"{namespace}/{pvc}") for pvc in pvcs):
             return False
-        return all(has_same_data(self._snapshot, self._live, source) for source in used)
+        return all(map(self._has_same_data, used))
 
     def _has_same_volume(self, pvc: str) -> bool:
         volume = self._volume_by_pvc.get(pvc)

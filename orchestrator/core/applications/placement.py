@@ -9,9 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace
+from itertools import chain
 
+from orchestrator.core.applications.addresses import moved_endpoints
 from orchestrator.core.applications.forecast_input import ForecastInput
-from orchestrator.core.applications.kept_pods import pods_to_keep
+from orchestrator.core.applications.kept_pods import pods_to_keep, why_no_pods
 from orchestrator.core.applications.parking import ParkingChoice
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import pod_cidrs, uses_live_range
@@ -52,8 +54,24 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
     elif protects:  # this write drops what keeps changing, and `apply` refuses if the rest has changed
         rejoined = [name for name in rejoined_nodes(edited) if name not in placement.deferred_nodes]
         edited = _with_writes(edited, _node_writes(edited, [*rejoined, *newer_nodes(edited)], WriteKind.KEEP_NODE))
-    pods = (ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in pods_to_keep(edited))
-    return _with_writes(edited, pods)
+    return _with_moved_pods(edited)
+
+
+def _with_moved_pods(forecast_input: ForecastInput) -> ForecastInput:
+    if (reason := why_no_pods(forecast_input)) and _has_rescheduled_pod(forecast_input):
+        placement = placement_of(forecast_input).model_copy(update={"why_no_pods": reason})
+        return replace(forecast_input, placement=placement)
+    kept = pods_to_keep(forecast_input)
+    writes = [ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in kept]
+    writes += [ProtectiveWrite(kind=WriteKind.YIELD_POD, name=old) for old in kept.values() if old and old not in kept]
+    successors = {old: name for name, old in kept.items() if old}
+    return _with_writes(forecast_input, chain(writes, moved_endpoints(forecast_input, successors)))
+
+
+def _has_rescheduled_pod(forecast_input: ForecastInput) -> bool:
+    pods = filter(None, (forecast_input.snapshot.get("Pod", name) for name in forecast_input.gone_pods()))
+    owners = (owner.kind for pod in pods for owner in pod.metadata.ownerReferences)
+    return not forecast_input.may_be_restored and any(kind.endswith("Set") for kind in owners)
 
 
 def placement_of(forecast_input: ForecastInput) -> Placement:

@@ -36,8 +36,9 @@ WRITTEN_KINDS = {
     WriteKind.CARRY_NODE: "Node",
     WriteKind.CARRY_CSI_NODE: "CSINode",
     WriteKind.CARRY_POD: "Pod",
+    WriteKind.YIELD_POD: "Pod",
 }
-REMOVALS = (WriteKind.REMOVE_POD, WriteKind.REMOVE_JOB, WriteKind.REMOVE_ATTACHMENT)
+REMOVALS = (WriteKind.REMOVE_POD, WriteKind.YIELD_POD, WriteKind.REMOVE_JOB, WriteKind.REMOVE_ATTACHMENT)
 _WRITES_OF_0_6 = (
     WriteKind.RETAIN_VOLUME,
     WriteKind.RESERVE_VOLUME,

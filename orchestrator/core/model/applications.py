@@ -216,6 +216,8 @@ class WriteKind(StrEnum):
     CARRY_POD = "carry-pod"
     VACATE_NODE = "vacate-node"
     LABEL_NODE = "label-node"
+    YIELD_POD = "yield-pod"
+    MOVE_ENDPOINTS = "move-endpoints"
 
 
 class ProtectiveWrite(Frozen):

@@ -19,6 +19,7 @@ class Placement(Frozen):
         unready_nodes: The newer Nodes that were not Ready, so that nothing waits for them.
         rejoined_nodes: The kept Nodes whose names the snapshot has. Their labels and taints are reverted.
         is_after_restore: Whether the live objects may be an earlier restore's, so that a missing Node proves nothing.
+        why_no_pods: Why the pods that have only moved are restarted too, if the operator might not expect that.
     """
 
     writes: tuple[ProtectiveWrite, ...] = ()
@@ -27,6 +28,7 @@ class Placement(Frozen):
     unready_nodes: tuple[str, ...] = ()
     rejoined_nodes: tuple[str, ...] = ()
     is_after_restore: bool = False
+    why_no_pods: str = ""
 
     def written(self, *kinds: WriteKind) -> list[str]:
         return [write.name for write in self.writes if write.kind in kinds]

@@ -21,6 +21,8 @@ def _sentences(plan: Plan) -> Iterator[str]:
         yield f"{pluralize(len(nodes), 'newer Node')} will stay in the cluster: {join_names(nodes)}"
     if pods := placement.kept_pods:
         yield f"{pluralize(len(pods), 'pod')} that only moved or restarted will stay in place: {join_names(pods)}"
+    if placement.why_no_pods:
+        yield f"pods that have only moved will restart on their old Nodes, because {placement.why_no_pods}"
     if left := placement.left_nodes:
         yield f"{pluralize(len(left), 'deleted Node')} will stay NotReady unless kubelet still runs: {join_names(left)}"
     if removed := placement.written(WriteKind.REMOVE_POD):

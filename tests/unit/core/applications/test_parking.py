@@ -11,6 +11,7 @@ from orchestrator.core.applications.parking import unseen_replacements
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
 from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.parking import ParkedPod, ReplacementPod
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 from tests.unit.core.applications.moved_pods import (
@@ -236,7 +237,7 @@ def test_a_parked_pod_keeps_its_class_and_is_released_after_a_restore_of_its_own
     snapshot = [*DB[:-1], with_fields(DB[-1], "status", qosClass="Burstable", podIP="10.0.0.1")]
     chosen = parking(snapshot, {"w1": [NEW_DB], "w2": []})
 
-    (value,) = new_values(chosen.writes, store(snapshot), None).values()
+    (value,) = new_values(ordered_writes(None, (), chosen), store(snapshot), None).values()
 
     written = json.loads(value)
     assert written["status"] == {"phase": "Pending", "qosClass": "Burstable", "nominatedNodeName": "w1"}

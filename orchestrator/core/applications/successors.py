@@ -1,0 +1,120 @@
+"""Which pod of the snapshot a newer pod of a ReplicaSet or a DaemonSet replaces. Their names do not tell."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.moved_pods import has_same_spec, pod_template, without_affinity
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind
+from orchestrator.kubernetes.parked_pods import has_ended, has_lasting_volume, is_recreated
+
+_MAX_PREFIX = 58
+"""The API server cuts a generated name's prefix to this length, and adds five characters."""
+_NodeByPod = dict[str, str]
+
+
+def possible_successors(snapshot: OutlineStore, created: Iterable[str], deleted: Iterable[str]) -> list[str]:
+    """Return the newer pods whose names fit such an owner, first those of DNS, which every application needs."""
+
+    def prefixes(kind: str) -> Iterator[str]:
+        for owner in snapshot.names(kind):
+            namespace, _, name = owner.partition("/")
+            yield f"{namespace}/{f'{name}-'[:_MAX_PREFIX]}"
+
+    wanted = {name[:-5] for name in deleted}.intersection(prefixes("ReplicaSet")).union(prefixes("DaemonSet"))
+    return sorted((name for name in created if name[:-5] in wanted), key=lambda name: ("dns" not in name, name))
+
+
+def match_successors(
+    forecast_input: ForecastInput,
+    live: OutlineStore,
+    created: Iterable[str],
+    may_stay: Callable[[str, Outline], bool],
+    is_like: Callable[[str, str], bool],
+) -> dict[str, str | None]:
+    """Return the pods that stay, each with the pod that it replaces. A DaemonSet's on a newer Node replaces none."""
+    snapshot = forecast_input.snapshot
+    newer = _by_owner(live, created, may_stay)
+    gone = _by_owner(snapshot, forecast_input.deleted("Pod") if newer else ())
+    kept: dict[str, str | None] = {}
+    for owner, pods in newer.items():
+        if not _is_replaceable(snapshot, live, *owner):
+            continue
+        places = gone.get(owner, {})
+        by_node = defaultdict(list)
+        for name, node in places.items():
+            by_node[node].append(name)
+        for name, node in pods.items():
+            if by_node[node] and is_like(name, by_node[node][-1]):
+                kept[name] = by_node[node].pop()
+        others = [name for name in pods if name not in kept]
+        if owner[0] == "DaemonSet":
+            kept |= dict.fromkeys(_on_newer_nodes(forecast_input, live, {name: pods[name] for name in others}))
+            continue
+        # A pod whose Node has left would not start, so its place is taken first.
+        free = [name for names in by_node.values() for name in names]
+        free.sort(key=lambda name: forecast_input.may_be_gone(places[name]))
+        for name in others:
+            if free and is_like(name, free[-1]):
+                kept[name] = free.pop()
+            elif free:  # a webhook may have changed only that one
+                free.insert(0, free.pop())
+    return kept
+
+
+def _by_owner(
+    store: OutlineStore, names: Iterable[str], is_wanted: Callable[[str, Outline], bool] = lambda *_: True
+) -> dict[tuple[str, str], _NodeByPod]:
+    groups: dict[tuple[str, str], _NodeByPod] = defaultdict(dict)
+    for name in sorted(names):
+        pod = store.get("Pod", name)
+        if pod is None or has_ended(pod) or is_terminating(pod) or has_lasting_volume(pod):
+            continue
+        owner = _controller(name, pod)
+        if owner and owner[0] in ("ReplicaSet", "DaemonSet") and is_wanted(name, pod):
+            groups[owner][name] = pod.spec.nodeName
+    return groups
+
+
+def _controller(name: str, one: Outline) -> tuple[str, str] | None:
+    for owner in one.metadata.ownerReferences:
+        if owner.controller:
+            return qualified_kind(owner.kind, owner.apiVersion), f"{name.partition('/')[0]}/{owner.name}"
+    return None
+
+
+def _is_replaceable(snapshot: OutlineStore, live: OutlineStore, kind: str, name: str) -> bool:
+    """Return False for a `Recreate` Deployment, and for a workload whose template the restore reverts."""
+    workload = snapshot.get(kind, name)
+    if workload and kind == "ReplicaSet":
+        kind, name = _controller(name, workload) or (kind, name)
+        if kind != "Deployment":  # only the pods' specs can be compared
+            return True
+        workload = snapshot.get(kind, name)
+    if workload is None or (kind == "Deployment" and is_recreated(workload)):
+        return False
+    with suppress(ObjectError):
+        return pod_template(kind, snapshot.plain_value(kind, name)) == pod_template(kind, live.plain_value(kind, name))
+    return False
+
+
+def _on_newer_nodes(forecast_input: ForecastInput, live: OutlineStore, pods: _NodeByPod) -> Iterator[str]:
+    """Yield a DaemonSet's pods that equal a sibling, on the Nodes whose names the snapshot lacks."""
+    placement = forecast_input.placement
+    nodes = set(placement.kept_nodes).difference(placement.rejoined_nodes) if placement else set()
+    names = {node: name for name, node in pods.items() if node in nodes}.values()
+    if not names:
+        return
+    prefix = next(iter(names))[:-5]
+    snapshot = forecast_input.snapshot
+    sibling = next((name for name in snapshot.names("Pod") if name[:-5] == prefix), None)
+    for name in names if sibling else ():
+        with suppress(ObjectError):
+            values = (snapshot.value("Pod", sibling or ""), live.value("Pod", name))
+            if has_same_spec(*map(without_affinity, values)):
+                yield name

@@ -1,0 +1,53 @@
+"""What a pod takes of its Node, as kubelet counts it when it admits the pod (component-helpers, `PodRequests`)."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable
+from fractions import Fraction
+from functools import cache
+from math import ceil
+
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outlines import Outline
+
+HOST_PORT = "host port "
+_QUANTITY = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(?:([eE][-+]?[0-9]{1,2})|([numkMGTPE]?)|([KMGTPE])i)")
+_PREFIXES = ("n", "u", "m", "", "k", "M", "G", "T", "P", "E")
+
+
+def demands(pod: Outline) -> Counter[str]:
+    """Return thousandths of each resource and host port, from the view `PodDemands`. Raises ObjectError."""
+    running = Counter[str]()
+    peak = Counter[str]()
+    lasting = list(pod.spec.containers)
+    for container in pod.spec.initContainers:
+        requests = amounts(container.resources.requests)
+        if container.restartPolicy == "Always":  # a sidecar
+            running += requests
+            lasting.append(container)
+        else:
+            peak |= running + requests
+    for container in pod.spec.containers:
+        running += amounts(container.resources.requests)
+    total = (running | peak | amounts(pod.spec.resources.requests)) + amounts(pod.spec.overhead)
+    ports = (port for container in lasting for port in container.ports if port.hostPort)
+    total.update({f"{HOST_PORT}{port.hostPort}/{port.protocol}": 1000 for port in ports}, pods=1000)
+    return total
+
+
+def amounts(entries: Iterable[Outline]) -> Counter[str]:
+    return Counter({entry.key: _thousandths(entry.value.string) for entry in entries})
+
+
+@cache
+def _thousandths(quantity: str) -> int:
+    match = _QUANTITY.fullmatch(quantity)
+    if match is None:
+        raise ObjectError("a quantity is invalid")
+    number, exponent, decimal, binary = match.groups(default="")
+    value = Fraction(number + exponent) * Fraction(1000) ** (_PREFIXES.index(decimal) - 2)
+    if binary:
+        value *= 1024 ** ("KMGTPE".index(binary) + 1)
+    return ceil(value)
