@@ -9,10 +9,11 @@ from orchestrator.app.salvage.search import Search
 from orchestrator.app.salvage.surviving_data import find_surviving_data
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
+from orchestrator.core.text import format_size
 from orchestrator.errors import RefusedError
 
 
-async def salvage_set_aside(run: str, session: Session) -> ReadableSnapshot:
+async def salvage_set_aside(run: str, session: Session, max_bytes: int | None = None) -> ReadableSnapshot:
     """Return a temporary snapshot with every write from before the run. Raises OrchestratorError."""
     cluster = await session.cluster(needs=())
     masters = (await cluster.observe([host.name for host in cluster.inventory.masters])).facts_by_host
@@ -23,6 +24,9 @@ async def salvage_set_aside(run: str, session: Session) -> ReadableSnapshot:
     if not cluster.inventory.is_majority(len({wal.host for wal in wals if wal.end})):  # a minority may lack writes
         raise RefusedError("too few masters have a readable WAL from before the restore")
     data.databases.sort(key=lambda database: (-database.written_s, database.host))  # `resume` needs the same bytes
+    size_bytes = min((one.size_bytes for one in data.databases if f".kr-{run}/" in one.path), default=0)
+    if max_bytes is not None and size_bytes > max_bytes:
+        raise RefusedError(f"{format_size(size_bytes)} would take too long over this link")
     search = Search(WalAccess(wals, cluster.reporter, cluster, masters), wals, None)
     await Bases(request, session, cluster, data, search, spool).try_wanted_databases()
     if search.best is None or not search.is_complete:

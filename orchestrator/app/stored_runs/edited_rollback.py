@@ -1,23 +1,26 @@
-"""A rollback that restores an edited copy of the set-aside data, because a disk, a primary or a PV needs it.
+"""A rollback that restores an edited copy of the set-aside data.
 
-The plain rollback, which only renames directories, is planned first. It remains the way back if anything here fails.
+A disk, a primary or a PV may need that. Otherwise the copy is optional: it only raises the revision, so that nothing
+must restart. The plain rollback, which only renames directories, is planned first. It remains the way back if
+anything here fails.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from orchestrator.app.restore.checks import examine_restore
-from orchestrator.app.restore.planning import forecast_checked, plan_forecast
+from orchestrator.app.restore.checks import CheckedRestore, examine_restore
+from orchestrator.app.restore.planning import RestoreForecast, forecast_checked, plan_forecast
 from orchestrator.app.restore.request import PlanRequest, PreparedRestore
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.runs.takeover import Predecessor
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_host_pods
+from orchestrator.app.session.link_speed import seconds_per_byte
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
@@ -27,8 +30,9 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.loading import LoadedRun
 from orchestrator.core import timeouts
 from orchestrator.core.applications.rollback import (
+    affordable_bytes,
     may_have_stateful_data,
-    needs_copy,
+    revision_helps,
     suspect_disks,
     with_doubted_databases,
     with_risks,
@@ -38,13 +42,14 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.leaders.wording import with_unedited_leaders
-from orchestrator.core.model.applications import Applications
+from orchestrator.core.model.applications import Applications, needs_copy
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.unresumable import with_fallback
+from orchestrator.core.transfer.relay import count_laptop_uploads
 from orchestrator.core.verification.api_queries import ready_checks
 from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, OrchestratorError
@@ -54,12 +59,13 @@ from orchestrator.ports import HostReadError
 
 @dataclass(frozen=True, slots=True)
 class ChosenRollback:
-    """``file`` is the edited copy, if the plan has one. ``disks`` are those of the hosts, if they needed no copy."""
+    """``file`` is the edited copy, if the plan has one. ``disks`` are those of the hosts, if they needed no edit."""
 
     plan: Plan
     file: Path | None = None
     disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     carried: bytes = b""
+    is_optional: bool = False
 
     async def have_disks_moved(self, cluster: Cluster) -> bool:
         if not any(self.disks.values()):
@@ -102,10 +108,10 @@ class EditedRollbackRun(RunExtension):
                 await remotes[host].settle(run, attempt, timeouts.SETTLE_WAIT_S)
 
 
-async def _salvage(run: str, session: Session) -> ReadableSnapshot:
+async def _salvage(run: str, session: Session, max_bytes: int | None = None) -> ReadableSnapshot:
     from orchestrator.app.salvage.set_aside import salvage_set_aside
 
-    return await salvage_set_aside(run, session)
+    return await salvage_set_aside(run, session, max_bytes)
 
 
 async def choose_rollback(
@@ -113,39 +119,57 @@ async def choose_rollback(
 ) -> ChosenRollback:
     """``failed`` is an unfinished rollback of the same restore, which this one replaces."""
     restore = target.plan
-    may_need_edits = may_have_stateful_data(restore) and may_have_served(restore, target.state.records)
-    if plain.leaves_no_quorum or not may_need_edits:
+    if plain.leaves_no_quorum or not may_have_served(restore, target.state.records):
         return ChosenRollback(plain)
     cluster = replace(target.cluster)  # the checks complete its inventory
     obstacle = copy_obstacle(restore, cluster.inventory, failed.state.records if failed else None)
-    if obstacle is None:  # a warning alone is not worth the download
+    may_need_edits = may_have_stateful_data(restore)
+    helps = revision_helps(plain, restore, cluster.inventory) and not failed
+    if obstacle is None and (may_need_edits or helps):  # a warning alone is not worth the download
+        # Wait long only while an API server is ready, and no unfinished run keeps anything else down.
+        is_up = not (failed or target).state.run_locks and await _is_api_ready(plain, cluster)
+        max_bytes = await _affordable_bytes(plain, restore, cluster) if helps and (is_up or may_need_edits) else 0
+        if not (may_need_edits or max_bytes):
+            return ChosenRollback(plain)
         session = Session.on(cluster)
         outer.cleanup.push_async_callback(session.cleanup.aclose)
-        cluster.reporter.note("reading the data from before the restore, to check its disks, primaries and PVs")
-        if will_prompt:
-            cluster.reporter.note("to skip this, press Ctrl-C: you will be offered the plain rollback, with its risks")
-        try:
-            limit_s = await _time_limit_s(plain, target, failed)
-            chosen = await optional(_choose(plain, target, failed, session), limit_s)
-        except asyncio.CancelledError:
-            if not (will_prompt and withdraw_ctrl_c(cluster.stop)):
-                raise
-            chosen = Unavailable("you have interrupted the reading of the old data")
+        work = _choose(plain, target, failed, session, max_bytes)
+        limit_s = _time_limit_s(restore, is_up=is_up) if may_need_edits else timeouts.OPTIONAL_COPY_S
+        chosen = await _unless_interrupted(work, limit_s, cluster, will_prompt=will_prompt)
         if not isinstance(chosen, Unavailable):
             return chosen
         obstacle = chosen.reason
+        if not may_need_edits:
+            cluster.reporter.note(f"rolling back without a copy: {obstacle}")
+    if not may_need_edits:
+        return ChosenRollback(plain)
     workloads = await read_host_pods(cluster)
     disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
     return _unprotected(plain, suspect_disks(restore, disks_by_node, failed.plan if failed else None), obstacle)
 
 
-async def _time_limit_s(plain: Plan, target: LoadedRun, failed: LoadedRun | None) -> float:
-    """Wait long only while an API server is ready, and no unfinished run keeps anything else down."""
-    snapshot = target.plan.snapshot
-    assert snapshot is not None
-    if not (failed or target).state.run_locks and await _is_api_ready(plain, target.cluster):
-        return timeouts.COPY_S
-    return 4 * timeouts.reading_s(snapshot.size_bytes + WAL_SEGMENT_BYTES)
+async def _unless_interrupted(
+    work: Awaitable[ChosenRollback], limit_s: float, cluster: Cluster, *, will_prompt: bool
+) -> ChosenRollback | Unavailable:
+    cluster.reporter.note("reading the data from before the restore, to roll back through a copy of it")
+    if will_prompt:
+        cluster.reporter.note("to skip this, press Ctrl-C: you will be offered the plain rollback, with its risks")
+    try:
+        return await optional(work, limit_s)
+    except asyncio.CancelledError:
+        if not (will_prompt and withdraw_ctrl_c(cluster.stop)):
+            raise
+        return Unavailable("you have interrupted the reading of the old data")
+
+
+def _time_limit_s(restore: Plan, *, is_up: bool) -> float:
+    assert restore.snapshot is not None
+    return timeouts.COPY_S if is_up else 4 * timeouts.reading_s(restore.snapshot.size_bytes + WAL_SEGMENT_BYTES)
+
+
+async def _affordable_bytes(plain: Plan, restore: Plan, cluster: Cluster) -> int:
+    uploads = count_laptop_uploads(restore.relay, plain.masters)
+    return affordable_bytes(await seconds_per_byte(cluster, plain.masters[0]), uploads)
 
 
 async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
@@ -156,34 +180,62 @@ async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
     return any(output.exit_code == 0 for output in await asyncio.gather(*queries))
 
 
-async def _choose(plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session) -> ChosenRollback:
+async def _choose(
+    plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session, max_bytes: int
+) -> ChosenRollback:
+    """``max_bytes`` is the size of the largest database for which the raised revision alone is worth a copy."""
     cluster = await session.cluster(needs=())
     restore = target.plan
     latest = failed or target
-    prepared = await _prepare(plain, restore, latest, session)
+    may_need_edits = may_have_stateful_data(restore)
+    source = await _salvage(restore.run, session, None if may_need_edits else max_bytes)
+    prepared = await _prepare(plain, restore, latest, source, session)
     checked = await examine_restore(prepared, cluster)
     forecast = await forecast_checked(checked, session)
     if forecast.effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")
-    if not needs_copy(forecast.effects):
-        return replace(_unprotected(plain, forecast.effects.applications, None), disks=forecast.workloads.disks)
-    obstacle = next((f"{finding.name}: {finding.what}" for finding in blockers(checked.preflight.findings)), None)
-    if obstacle is None:
-        if not forecast.bump_by:
-            cluster.inventory = with_rollback_restart(cluster.inventory)
-        predecessor = checked.predecessor or Predecessor(latest.plan.run, None, has_started_etcd=True)
-        work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
-        planned = await optional(work, timeouts.COPY_S)
-        if not isinstance(planned, Unavailable):
-            plan = as_rollback(planned.preview.plan, plain, cluster.scripts)
-            return ChosenRollback(plan, planned.file, carried=planned.carried)
-        obstacle = planned.reason
-    unedited = replace(checked, prepared=replace(prepared, edits=False))
-    return _unprotected(plain, (await forecast_checked(unedited, session, forecast)).effects.applications, obstacle)
+    if needs_copy(forecast.effects.writes):
+        chosen = await _plan_copy(plain, latest, checked, forecast, session)
+        if not isinstance(chosen, Unavailable):
+            return chosen
+        unedited = replace(checked, prepared=replace(prepared, edits=False))
+        risks = (await forecast_checked(unedited, session, forecast)).effects.applications
+        return _unprotected(plain, risks, chosen.reason)
+    has_quorum = any(facts.member.has_quorum for facts in checked.masters.values())
+    if forecast.bump_by and has_quorum and checked.scan.facts.size_bytes <= max_bytes:
+        chosen = await _plan_copy(plain, latest, checked, forecast, session)
+        if not isinstance(chosen, Unavailable):
+            return replace(chosen, disks=forecast.workloads.disks, is_optional=True)
+        cluster.reporter.note(f"rolling back without a copy: {chosen.reason}")
+    if not may_need_edits:
+        return ChosenRollback(plain)
+    return replace(_unprotected(plain, forecast.effects.applications, None), disks=forecast.workloads.disks)
 
 
-async def _prepare(plain: Plan, restore: Plan, latest: LoadedRun, session: Session) -> _PreparedRollback:
-    source = await _salvage(restore.run, session)
+async def _plan_copy(
+    plain: Plan, latest: LoadedRun, checked: CheckedRestore, forecast: RestoreForecast, session: Session
+) -> ChosenRollback | Unavailable:
+    for finding in blockers(checked.preflight.findings):
+        return Unavailable(f"{finding.name}: {finding.what}")
+    cluster = await session.cluster(needs=())
+    if not forecast.bump_by:
+        cluster.inventory = with_rollback_restart(cluster.inventory)
+    predecessor = checked.predecessor or Predecessor(latest.plan.run, None, has_started_etcd=True)
+    work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
+    planned = await optional(work, timeouts.COPY_S)
+    if isinstance(planned, Unavailable):
+        return planned
+    plan = as_rollback(planned.preview.plan, plain, cluster.scripts)
+    return ChosenRollback(plan, planned.file, carried=planned.carried)
+
+
+async def _prepare(
+    plain: Plan,
+    restore: Plan,
+    latest: LoadedRun,
+    source: ReadableSnapshot,
+    session: Session,
+) -> _PreparedRollback:
     # A restore with this override has left the primaries alone, but its rollback need not.
     overrides = frozenset((*plain.overrides, Check.QUORUM_HEALTHY)) - {Check.LEADER_CHANGED}
     tool = Path(restore.tool.path) if restore.tool and latest.is_ours else None  # a host's plan could name any file

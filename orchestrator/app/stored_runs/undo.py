@@ -70,9 +70,11 @@ from orchestrator.core.timeouts import SETTLE_WAIT_S
 from orchestrator.engine.deadline import while_reachable
 from orchestrator.engine.pod_steps import read_replaced_pods
 from orchestrator.errors import (
+    InterruptedRunError,
     LockedError,
     NextStep,
     NotConfirmedError,
+    OrchestratorError,
     RefusedError,
     UnreachableError,
     UsageError,
@@ -151,7 +153,23 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
             problem = "a database's primary has changed since the plan was shown; nothing was changed"
             raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
         plan = chosen.plan
-    return await run_plan(planned.target.cluster, plan, Attempt(request.options, chosen.file, carried=chosen.carried))
+    cluster = planned.target.cluster
+    try:
+        return await run_plan(cluster, plan, Attempt(request.options, chosen.file, carried=chosen.carried))
+    except OrchestratorError as error:
+        if not (chosen.is_optional and await _has_failed_early(cluster, plan, error)):
+            raise
+        cluster.reporter.note(f"{error.message}; rolling back without a copy instead")
+    plain = await plan_undo(cluster, "rollback", plan.run, request.overrides)
+    return await run_plan(plain.target.cluster, await fence_and_replan(plain), Attempt(request.options))
+
+
+async def _has_failed_early(cluster: Cluster, plan: Plan, error: OrchestratorError) -> bool:
+    """Return whether a rollback has failed while it prepared its copy, as on a full disk."""
+    if isinstance(error, InterruptedRunError | NotConfirmedError | LockedError | UnreachableError):
+        return False
+    state = await lookup_run(cluster, plan.run)
+    return state is not None and not has_phase_started(state.records, PhaseName.STOP)
 
 
 async def plan_undo(

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.hosts.disks import DiskUse
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, MovedDisk, ReadyWorkload, WriteKind
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.step_name import StepName
 from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.timeouts import OPTIONAL_COPY_S
 
+_PREPARED_BYTES_PER_S = 20 << 20
+"""The old data is copied, checked, read, written and restored, each at the speed of a disk."""
 _RISKS = (EffectKind.DISK_DELETED, EffectKind.DISK_MOVED, EffectKind.DISK_ORPHANED)
 
 
@@ -24,9 +30,19 @@ def may_have_stateful_data(restore: Plan) -> bool:
     return bool(cost.changes(VOLUMES, ChangeKind.CREATED).total)
 
 
-def needs_copy(forecast: ApplicationForecast) -> bool:
-    """Return whether a disk, a primary or a PV needs an edit. A restarting primary alone keeps its record."""
-    return any(write.kind is not WriteKind.DELAY_FAILOVER for write in forecast.writes)
+def revision_helps(plain: Plan, restore: Plan, inventory: Inventory) -> bool:
+    """Return whether a raised revision is possible, and spares a restart or a Node that the inventory lacks."""
+    if restore.bump is None or inventory.policies.bump_revision == "off":
+        return False
+    if plain.steps_named(StepName.WORKERS_PODS) or any(finding.name == Check.OTHER_NODES for finding in plain.findings):
+        return True
+    return inventory.policies.workers.restart not in (Restart.PODS, Restart.REBOOT)
+
+
+def affordable_bytes(link_s_per_byte: float, uploads: int) -> int:
+    """Return the size of the largest database for which an urgent rollback waits, only to raise the revision."""
+    transfer_s = link_s_per_byte * max(uploads, 1) / 3  # A database compresses to a third.
+    return int(OPTIONAL_COPY_S / (transfer_s + 1 / _PREPARED_BYTES_PER_S))
 
 
 def with_risks(applications: Applications, unedited: Applications, obstacle: str | None) -> Applications:

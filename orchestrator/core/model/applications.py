@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -255,3 +256,8 @@ class Protection(Frozen):
     base_sha256: str
     writes: tuple[ProtectiveWrite, ...] = ()
     gaps: tuple[str, ...] = ()
+
+
+def needs_copy(protections: Iterable[ProtectiveWrite]) -> bool:
+    """Return whether a rollback must edit a disk, a primary or a PV. A restarting primary alone keeps its record."""
+    return any(write.kind is not WriteKind.DELAY_FAILOVER for write in protections)

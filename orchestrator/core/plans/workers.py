@@ -298,8 +298,8 @@ def _planned_hints(plan: Plan) -> dict[str, dict[str, str]]:
 def with_rollback_restart(inventory: Inventory) -> Inventory:
     """Return the inventory with the worker restart policy that a rollback needs.
 
-    A rollback cannot bump the revision. That would take a new restore, and the data would then differ from the old data
-    that was verified. Restarting only the services would leave every pod with stale watches, so the pods restart too.
+    A plain rollback cannot bump the revision. Restarting only the services would leave every pod with stale watches, so
+    the pods restart too.
     """
     return inventory.with_restart(Restart.PODS) if inventory.policies.workers.restart.is_kubelet_only else inventory
 

@@ -287,9 +287,15 @@ class Site:
 
 
 class _Remote(SimRemote):
+    bytes_per_s = 100e6
+
     async def query(self, command):
         if command.argv[0] == "observe/wal_segment.sh":  # a simulated script prints only text
             return Output(0, WAL_SEGMENT)
+        if command.argv[0] == "link":
+            needed_s = len(command.script) / self.bytes_per_s
+            await asyncio.sleep(min(needed_s, command.timeout_s))
+            return Output(int(needed_s > command.timeout_s), b"")
         return await super().query(command)
 
 

@@ -68,6 +68,14 @@ def assert_disk_is_at_risk(site, completed):
     assert "files" in [workload.name for workload in completed.health.unconfirmed]
 
 
+def use_thin_link(site):
+    site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 100)
+
+
+def without_volumes(site):
+    site.patch.setattr("orchestrator.app.stored_runs.edited_rollback.may_have_stateful_data", lambda _: False)
+
+
 def leftovers(site):
     files = {(host.name, path): file for host in site.world.masters for path, file in host.disk.files.items()}
     return {place: file for place, file in files.items() if re.search(r"\.kr-|/snapshot\.db$", place[1])}
@@ -104,7 +112,8 @@ def result_types(completed):
 
 @pytest.mark.parametrize("protects", [False, True])
 @after_restore()
-async def test_rename_suffices_without_changes_and_a_copy_keeps_its_json(site, protects):
+async def test_rename_suffices_over_a_thin_link_and_a_copy_keeps_its_json(site, protects):
+    use_thin_link(site)
     renamed = await site.undo()
     assert_rolled_back(site, renamed, is_edited=False)
     assert not renamed.plan.applications.unknown
@@ -322,12 +331,64 @@ def test_only_a_plain_rollback_warns_of_the_unlisted_nodes(is_edited):
         await site.back_up()
         await site.change(lambda shop: shop.add(stored("Node", "unlisted")))
         await site.restore()
-        if is_edited:
-            await site.change(Shop.move_disk)
+        if not is_edited:
+            use_thin_link(site)
 
-        plan = (await site.undo()).plan
+        completed = await site.undo()
 
+        plan = completed.plan
+        assert ("watches working" in dict(completed.summary_lines())["API servers"]) is is_edited
         assert plan.is_edited_rollback is is_edited
         assert any(finding.what.endswith("reboot them: unlisted") for finding in plan.findings) is not is_edited
 
     simulate(story)
+
+
+@pytest.mark.parametrize("has_volumes", [True, False])
+@after_restore()
+async def test_a_copy_raises_the_revision_even_without_an_edit(site, has_volumes):
+    if not has_volumes:
+        without_volumes(site)
+    revision = site.world.masters[0].etcd.revision
+    completed = await site.undo()
+    assert_rolled_back(site, completed, is_edited=True)
+    assert site.world.masters[0].etcd.revision > revision
+    assert completed.plan.inventory.policies.workers.restart.is_kubelet_only
+
+
+@pytest.mark.parametrize("obstacle", ["link", "size", "API", "stall", "disk", "tool", *FAULTS])
+@after_restore()
+async def test_an_urgent_rollback_is_plain_and_has_no_new_warning(site, obstacle):
+    without_volumes(site)
+    if obstacle == "link":
+        use_thin_link(site)
+    elif obstacle == "size":
+        site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 500_000)
+    elif obstacle == "API":
+        site.patch.setattr(type(site.world), "api_ready", lambda *_: False)
+    elif obstacle == "stall":
+        site.download_s = 400
+    elif obstacle == "disk":
+        disk = Disk("/dev/sda1 /", 1 << 20)
+        site.facts |= {"state_disk": disk, "data_disk": disk}
+    elif obstacle == "tool":
+        site.patch.setattr("orchestrator.app.restore.planning.bump_amount", lambda *_: 0)
+    else:
+        site.patch.setattr(FAULTS[obstacle][0], Mock(side_effect=FAULTS[obstacle][1]))
+        site.patch.setattr("orchestrator.app.restore.planning.tools_can_bump", lambda *_: False)
+    began_s = asyncio.get_running_loop().time()
+
+    plan = (await site.undo(dry_run=True)).plan
+
+    assert not plan.is_edited_rollback
+    assert not plan.applications.unknown
+    assert site.downloads == (obstacle in ("stall", "tool", "forecast", "copy"))
+    assert asyncio.get_running_loop().time() - began_s < 70
+
+
+@after_restore(masters=3)
+async def test_an_optional_copy_that_cannot_be_restored_gives_way_to_the_rename(site):
+    site.patch.setitem(ACTIONS, "stage/restore.sh", AsyncMock(return_value=1))
+    assert_rolled_back(site, await site.undo(), is_edited=False)
+    await site.undo("finish")
+    assert not list(leftovers(site))

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
+from orchestrator.core.model.applications import needs_copy
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
@@ -76,6 +77,10 @@ _EDITED_ROLLBACK = (
     "an edited copy of the data from before the restore will be restored, to protect disks, primaries or PVs; "
     "the set-aside data will stay untouched"
 )
+_RAISED_ROLLBACK = (
+    "a copy of the data from before the restore will be restored with a raised revision, so that the containers keep "
+    "running; if it cannot be prepared, that data is moved back, and they restart"
+)
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
@@ -102,7 +107,7 @@ def _describe_workers(plan: Plan) -> str:
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
     if plan.is_edited_rollback:
-        lines = [("method", _EDITED_ROLLBACK)]
+        lines = [("method", _EDITED_ROLLBACK if needs_copy(plan.protective_writes) else _RAISED_ROLLBACK)]
     else:
         lines = [*cost_warnings(plan), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)

@@ -12,9 +12,15 @@ _UNCHECKED_ADVICE = (
 )
 
 
-def api_check_lines(check: ApiCheckResult, *, are_pods_checked: bool = False, is_verbose: bool = False) -> Lines:
+def api_check_lines(
+    check: ApiCheckResult,
+    *,
+    are_pods_checked: bool = False,
+    is_verbose: bool = False,
+    has_stale_nodes: bool = False,
+) -> Lines:
     """Return labelled lines: the verdict, each failure with its remedy, and each skipped check with the reason."""
-    lines = [("API servers", _verdict(check, is_verbose=is_verbose))]
+    lines = [("API servers", _verdict(check, is_verbose=is_verbose, has_stale_nodes=has_stale_nodes))]
     lines += [
         ("API error", text) for text in truncate_list([f"{failure}; {failure.remedy}" for failure in check.failures])
     ]
@@ -28,7 +34,7 @@ def api_check_lines(check: ApiCheckResult, *, are_pods_checked: bool = False, is
     return tuple(lines)
 
 
-def _verdict(check: ApiCheckResult, *, is_verbose: bool) -> str:
+def _verdict(check: ApiCheckResult, *, is_verbose: bool, has_stale_nodes: bool) -> str:
     total, checked = len(check.answers), check.fully_queried
     ready = f"{sum(server.is_ready for server in check.answers)} of {total} ready"
     if check.failures:
@@ -43,4 +49,6 @@ def _verdict(check: ApiCheckResult, *, is_verbose: bool) -> str:
     nodes = f"{pluralize(check.ready_nodes, 'Node')} Ready"
     if check.unchecked:
         return f"partly checked: {servers}, {nodes}"
+    if has_stale_nodes:
+        return f"verified: {servers}, controllers running, {nodes}; a Node outside the inventory misses every change"
     return f"verified: {servers}, watches working, controllers running, {nodes}"

@@ -10,6 +10,7 @@ from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import first_release_step, leader_commands
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -175,7 +176,10 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("settings", self.peer_settings))
         if served:
             are_pods_checked = bool(self.health and self.health.total)
-            lines += api_check_lines(served, are_pods_checked=are_pods_checked, is_verbose=self.is_verbose)
+            has_stale_nodes = not plan.bump and any(finding.name == Check.OTHER_NODES for finding in plan.findings)
+            lines += api_check_lines(
+                served, are_pods_checked=are_pods_checked, is_verbose=self.is_verbose, has_stale_nodes=has_stale_nodes
+            )
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
         lines += _missed_host_lines(result)
@@ -425,7 +429,7 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
         verdict = f"undone: run {plan.undoes} is undone; the archive's files were removed from {hosts}"
     elif plan.is_undo and not late_masters:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
-        if plan.is_edited_rollback:
+        if plan.is_edited_rollback and plan.protective_writes:
             verdict += ", with the plan's protective changes"
         if plan.returns_to_outage:
             verdict += "; the cluster has no quorum, as before that run"
