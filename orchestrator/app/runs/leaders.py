@@ -85,6 +85,10 @@ async def _read_records(
     return None, False
 
 
+class FailoverError(HaltedError):
+    """A rollback must be planned again, because the old data names a stale primary."""
+
+
 async def refuse_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     """Raise NotConfirmedError after a failover while the plan waited for its confirmation."""
     has_looked = plan.applications is not None and plan.applications.leaders is not None
@@ -102,7 +106,7 @@ async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
     changed = await _recheck(cluster, plan)
     if plan.is_edited_rollback and changed != []:
         advice = "the API servers stay down until you plan the rollback again"
-        raise HaltedError(f"{_describe(changed)}; {advice}", suggest_command("rollback", plan.run))
+        raise FailoverError(f"{_describe(changed)}; {advice}", suggest_command("rollback", plan.run))
     if changed:
         raise StaleRunError(plan, changed)
     if changed is None:  # the API servers could not serve without etcd
@@ -135,6 +139,6 @@ async def _recheck(cluster: Cluster, plan: Plan) -> list[Leader] | None:
     live, has_quorum = await _read_records(cluster, leaders, plan.cost.prefix, observation.facts_by_host.values())
     read_before = [leader for leader in leaders if leader.recorded is not None]
     if live is None:
-        return None if plan.had_quorum and read_before else []
+        return None if plan.had_quorum and read_before and not plan.is_optional_copy else []
     # The plan has ignored a member that is behind the snapshot.
     return changed_since_plan(leaders if has_quorum else read_before, live)

@@ -65,7 +65,6 @@ class ChosenRollback:
     file: Path | None = None
     disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     carried: bytes = b""
-    is_optional: bool = False
 
     async def have_disks_moved(self, cluster: Cluster) -> bool:
         if not any(self.disks.values()):
@@ -205,7 +204,7 @@ async def _choose(
     if forecast.bump_by and has_quorum and checked.scan.facts.size_bytes <= max_bytes:
         chosen = await _plan_copy(plain, latest, checked, forecast, session)
         if not isinstance(chosen, Unavailable):
-            return replace(chosen, disks=forecast.workloads.disks, is_optional=True)
+            return replace(chosen, disks=forecast.workloads.disks)
         cluster.reporter.note(f"rolling back without a copy: {chosen.reason}")
     if not may_need_edits:
         return ChosenRollback(plain)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.execute import Attempt, RunOptions
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
@@ -13,6 +13,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.app.stored_runs.loading import connect_for_run
 from orchestrator.app.stored_runs.resumable import ended_before_replacement, prepare_resume
+from orchestrator.app.stored_runs.undo import run_or_roll_back_plainly
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.report.runs.health import unhealthy_error
@@ -55,7 +56,7 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
     attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
     attempt = replace(attempt, extension=extension_for(plan))
     try:
-        return await run_plan(loaded.cluster, plan, attempt)
+        return await run_or_roll_back_plainly(loaded.cluster, plan, attempt)
     except OrchestratorError as error:
         _add_identity(error, plan, attempt.options)
         raise

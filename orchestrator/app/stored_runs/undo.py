@@ -18,6 +18,7 @@ from orchestrator.app.old_settings.preparation import require_kept_manifests, re
 from orchestrator.app.put_back.command import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import lookup_run, require_run
+from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.stored_data import read_all_stored_data
@@ -153,23 +154,33 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
             problem = "a database's primary has changed since the plan was shown; nothing was changed"
             raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
         plan = chosen.plan
-    cluster = planned.target.cluster
+    attempt = Attempt(request.options, chosen.file, carried=chosen.carried)
+    return await run_or_roll_back_plainly(planned.target.cluster, plan, attempt)
+
+
+async def run_or_roll_back_plainly(cluster: Cluster, plan: Plan, attempt: Attempt) -> CompletedRun:
+    """Run a plan. If it is a rollback whose optional copy fails, as on a full disk, the rename takes over."""
     try:
-        return await run_plan(cluster, plan, Attempt(request.options, chosen.file, carried=chosen.carried))
+        return await run_plan(cluster, plan, attempt)
     except OrchestratorError as error:
-        if not (chosen.is_optional and await _has_failed_early(cluster, plan, error)):
+        plain = await _plan_fallback(cluster, plan, error) if plan.is_optional_copy else None
+        if plain is None:
             raise
         cluster.reporter.note(f"{error.message}; rolling back without a copy instead")
-    plain = await plan_undo(cluster, "rollback", plan.run, request.overrides)
-    return await run_plan(plain.target.cluster, await fence_and_replan(plain), Attempt(request.options))
+    return await run_plan(plain.target.cluster, await fence_and_replan(plain), Attempt(attempt.options))
 
 
-async def _has_failed_early(cluster: Cluster, plan: Plan, error: OrchestratorError) -> bool:
-    """Return whether a rollback has failed while it prepared its copy, as on a full disk."""
-    if isinstance(error, InterruptedRunError | NotConfirmedError | LockedError | UnreachableError):
-        return False
-    state = await lookup_run(cluster, plan.run)
-    return state is not None and not has_phase_started(state.records, PhaseName.STOP)
+async def _plan_fallback(cluster: Cluster, plan: Plan, error: OrchestratorError) -> PlannedUndo | None:
+    if isinstance(error, InterruptedRunError | NotConfirmedError | LockedError | UnreachableError | FailoverError):
+        return None
+    # The volumes phase halts a run on purpose. Once the API has started, the copy has done its part.
+    volumes = plan.phase(PhaseName.VOLUMES)
+    last = PhaseName.COMMIT if volumes and volumes.steps else PhaseName.API
+    with suppress(OrchestratorError):  # The first error says how to go on.
+        state = await require_run(cluster, plan.run)
+        if not has_phase_started(state.records, last):
+            return await plan_undo(cluster, "rollback", plan.run, frozenset(plan.overrides))
+    return None
 
 
 async def plan_undo(

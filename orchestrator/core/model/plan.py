@@ -16,7 +16,7 @@ from pydantic import Field, GetCoreSchemaHandler
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.applications import Applications, MovedDisk, Protection, ProtectiveWrite
+from orchestrator.core.model.applications import Applications, MovedDisk, Protection, ProtectiveWrite, needs_copy
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
@@ -551,6 +551,11 @@ class Plan(Frozen):
     def is_undo(self) -> bool:
         """Whether the plan undoes or finishes another run. A restore that takes over from another run does neither."""
         return bool(self.undoes) and self.kind is not PlanKind.RESTORE
+
+    @property
+    def is_optional_copy(self) -> bool:
+        """Whether this rollback has a copy only to raise the revision, so that a plain one would do."""
+        return self.is_edited_rollback and not needs_copy(self.protective_writes)
 
     @property
     def is_edited_rollback(self) -> bool:

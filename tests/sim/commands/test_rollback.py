@@ -386,9 +386,34 @@ async def test_an_urgent_rollback_is_plain_and_has_no_new_warning(site, obstacle
     assert asyncio.get_running_loop().time() - began_s < 70
 
 
-@after_restore(masters=3)
-async def test_an_optional_copy_that_cannot_be_restored_gives_way_to_the_rename(site):
-    site.patch.setitem(ACTIONS, "stage/restore.sh", AsyncMock(return_value=1))
-    assert_rolled_back(site, await site.undo(), is_edited=False)
-    await site.undo("finish")
-    assert not list(leftovers(site))
+@pytest.mark.parametrize("script", ["stage/restore.sh", "keep/copy.sh", "commit/schedule.sh"])
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_an_optional_copy_that_cannot_be_restored_gives_way_to_the_rename(script, is_resumed):
+    @after_restore(masters=3, strategy="manual" if script.startswith("stage") else "aided")
+    async def story(site):
+        site.patch.setitem(ACTIONS, script, AsyncMock(return_value=1))
+        if is_resumed:
+            site.events["stage"] = site.crash_laptop
+            with pytest.raises(asyncio.CancelledError):
+                await site.undo()
+            await asyncio.sleep(100)
+        assert_rolled_back(site, await (site.resume() if is_resumed else site.undo()), is_edited=False)
+        await site.undo("finish")
+        assert not list(leftovers(site))
+
+    story()
+
+
+@pytest.mark.parametrize("moment", ["confirmation", "stage"])
+@after_restore()
+async def test_an_optional_copy_does_not_need_the_restored_etcd(site, moment):
+    site.events[moment] = site.world.masters[0].kill_etcd
+    assert (await site.undo()).error is None
+    assert site.store.live.read("Namespace", "lost")
+
+
+@after_restore()
+async def test_an_optional_copy_does_not_give_way_after_a_failover(site):
+    site.events["stop"] = lambda: site.change_now(Shop.switch_over)
+    with pytest.raises(HaltedError, match="plan the rollback again"):
+        await site.undo()

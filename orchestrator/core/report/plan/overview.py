@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
-from orchestrator.core.model.applications import needs_copy
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
@@ -107,7 +106,7 @@ def _describe_workers(plan: Plan) -> str:
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
     if plan.is_edited_rollback:
-        lines = [("method", _EDITED_ROLLBACK if needs_copy(plan.protective_writes) else _RAISED_ROLLBACK)]
+        lines = [("method", _RAISED_ROLLBACK if plan.is_optional_copy else _EDITED_ROLLBACK)]
     else:
         lines = [*cost_warnings(plan), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
