@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, METADATA, PROTOBUF_PREFIX, open_envelope, read_document
-from orchestrator.kubernetes.outlines import as_mapping, patch_object, read_any_kind, read_outline
+from orchestrator.kubernetes.outlines import Outline, as_mapping, patch_object, read_any_kind, read_outline
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 _TOKEN_VOLUME = re.compile(rb"kube-api-access-[a-z0-9]{5}")
@@ -29,11 +29,17 @@ def has_same_spec(older: bytes, newer: bytes) -> bool:
     placement: dict[str, None] = {"nodeName": None}
     if SCHEDULER.encode() in older:  # an earlier restore has released it
         placement["schedulerName"] = None
-    if _owners(older) != _owners(newer) or _spec(older, placement) != _spec(newer, placement):
+    old, new = (read_outline("PodMetadata", pod).metadata for pod in (older, newer))
+    if _owners(old) != _owners(new) or _spec(older, placement) != _spec(newer, placement):
         return False
-    changed = {label for label, _ in _labels(older).items() ^ _labels(newer).items()}
-    changed = {label for label in changed if not _PLACE_LABEL.fullmatch(label)}
-    return not changed or changed <= {*_labels_of_others(older), *_labels_of_others(newer)}
+    # An operator keeps its state in a stateful pod's annotations, and a needless restart costs most there.
+    is_stateful = any(owner.kind == "StatefulSet" for owner in new.ownerReferences)
+    for part in ("labels",) if is_stateful else ("labels", "annotations"):
+        differences = as_mapping(getattr(old, part)).items() ^ as_mapping(getattr(new, part)).items()
+        changed = {key for key, _ in differences if not _PLACE_LABEL.fullmatch(key)}
+        if changed and not changed <= {*_set_by_others(older, part), *_set_by_others(newer, part)}:
+            return False
+    return True
 
 
 def without_affinity(pod: bytes) -> bytes:
@@ -48,16 +54,12 @@ def pod_template(kind: str, workload: bytes) -> object:
     return read_document(workload).get("spec", {}).get("template")
 
 
-def _owners(pod: bytes) -> list[str]:
-    return [owner.uid for owner in read_outline("PodMetadata", pod).metadata.ownerReferences if owner.controller]
+def _owners(metadata: Outline) -> list[str]:
+    return [owner.uid for owner in metadata.ownerReferences if owner.controller]
 
 
-def _labels(pod: bytes) -> dict[str, str]:
-    return as_mapping(read_outline("PodMetadata", pod).metadata.labels)
-
-
-def _labels_of_others(pod: bytes) -> Iterator[str]:
-    """Yield the labels that another manager than the pod's controller has set, such as a database's role.
+def _set_by_others(pod: bytes, part: str) -> Iterator[str]:
+    """Yield the labels or annotations of another manager than the pod's controller, such as a database's role.
 
     What a webhook sets has no manager.
     """
@@ -69,7 +71,7 @@ def _labels_of_others(pod: bytes) -> Iterator[str]:
         owned = [entry.get("fieldsV1", {}) for entry in read_document(pod)["metadata"].get("managedFields", ())]
     for fields in (entry.get("f:metadata", {}) for entry in owned):
         if "f:ownerReferences" not in fields:
-            yield from (label.removeprefix("f:") for label in fields.get("f:labels", ()))
+            yield from (key.removeprefix("f:") for key in fields.get(f"f:{part}", ()))
 
 
 def _spec(pod: bytes, dropped: dict[str, None]) -> bytes:

@@ -236,8 +236,8 @@ _MESSAGES = {
     "SelectingSpec": "2 selector []TextEntry",
     "NodeCapacity": "3 status Allocatable",
     "Allocatable": "2 allocatable []QuantityEntry",
-    "PodDemands": "2 spec DemandingSpec",
-    "DemandingSpec": "2 containers []DemandingContainer, 20 initContainers []DemandingContainer, "
+    "PodDemands": "2 spec DemandingSpec, 3 status Phase",
+    "DemandingSpec": "2 containers []DemandingContainer, 10 nodeName string, 20 initContainers []DemandingContainer, "
     "32 overhead []QuantityEntry, 40 resources Resources",
     "DemandingContainer": "6 ports []ContainerPort, 8 resources Resources, 24 restartPolicy string",
     "ContainerPort": "2 hostPort int32, 4 protocol string",

@@ -62,13 +62,20 @@ def without_crowding(
             if _has_rule(pod, domain):
                 with_rule[domain].append(pod)
     rooms = _Rooms(forecast_input, live, staying, residents)
-    for pod in returning:  # it grows
+    # A Node can be too full without a returning pod: a Job's pod that has finished runs again in the copy.
+    unchecked = dict.fromkeys(pod.node for pod in residents)
+    while returning or unchecked:
+        if not returning:
+            node, _ = unchecked.popitem()
+            while excess := rooms.excess_replica(node):
+                returning += _returning(forecast_input, rooms.evict(excess))
+            continue
+        pod = returning.pop()
+        unchecked[pod.node] = None
         for domain in domains(pod.node):
             for other in (everyone if _has_rule(pod, domain) else with_rule)[domain]:
                 if other.name in staying and (pod.repels(other, domain[0]) or other.repels(pod, domain[0])):
                     returning += _returning(forecast_input, rooms.evict(other.name))
-        while excess := rooms.excess_replica(pod.node):
-            returning += _returning(forecast_input, rooms.evict(excess))
     return staying
 
 
@@ -82,17 +89,17 @@ class _Rooms:
         self._live = live
         self._staying = staying
         self._replaced = set(staying.values())
-        self._demands = cache(lambda store, name: demands(store.get("Pod", name, "PodDemands")))
         self._kept = defaultdict(list)
         for pod in kept:
             self._kept[pod.node].append(pod.name)
 
     @cached_property
-    def _stored(self) -> dict[str, list[str]]:
-        by_node = defaultdict(list)
-        for name, pod in self._snapshot.items("Pod"):
-            if not has_ended(pod):
-                by_node[pod.spec.nodeName].append(name)
+    def _stored(self) -> dict[str, dict[str, Counter[str]]]:
+        by_node: dict[str, dict[str, Counter[str]]] = defaultdict(dict)
+        for name in self._snapshot.names("Pod"):
+            pod = self._snapshot.get("Pod", name, "PodDemands")
+            if pod and pod.spec.nodeName in self._kept and not has_ended(pod):
+                by_node[pod.spec.nodeName][name] = demands(pod)
         return by_node
 
     def evict(self, name: str) -> list[str]:
@@ -103,20 +110,20 @@ class _Rooms:
 
     def excess_replica(self, node: str) -> str | None:
         """Return a replica that has moved in, if the Node is too full. A StatefulSet's pod never makes way."""
-        kept = [name for name in self._kept[node] if name in self._staying]
+        kept = [name for name in self._kept.get(node, ()) if name in self._staying]
         replicas = [name for name in kept if self._staying[name] not in (None, name)]
         replicas = [name for name in replicas if self._staying[name] not in self._stored[node]]
-        marks = self._live.get("Node", node, "NodeCapacity") if replicas else None
-        if marks is None:
+        capacity = self._live.get("Node", node, "NodeCapacity") if replicas else None
+        if capacity is None:
             return None
+        needs = {name: demands(self._live.get("Pod", name, "PodDemands")) for name in kept}
+        stored = (need for name, need in self._stored[node].items() if name not in self._replaced)
         total = Counter[str]()
-        for name in kept:
-            total += self._demands(self._live, name)
-        for name in set(self._stored[node]) - self._replaced:
-            total += self._demands(self._snapshot, name)
-        room = amounts(marks.status.allocatable)
+        for need in (*needs.values(), *stored):
+            total.update(need)
+        room = amounts(capacity.status.allocatable)
         lacking = {key for key, amount in total.items() if amount > (1000 if key.startswith(HOST_PORT) else room[key])}
-        takers = [name for name in replicas if lacking.intersection(self._demands(self._live, name))]
+        takers = [name for name in replicas if lacking.intersection(needs[name])]
         return min(takers, key=lambda name: "dns" in name, default=None)
 
 

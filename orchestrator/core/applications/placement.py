@@ -17,6 +17,7 @@ from orchestrator.core.applications.kept_pods import pods_to_keep, why_no_pods
 from orchestrator.core.applications.parking import ParkingChoice
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import pod_cidrs, uses_live_range
+from orchestrator.core.applications.successors import heirs_of_endpoints
 from orchestrator.core.applications.webhooks import irreplaceable_backends
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values, patch_write
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
@@ -64,7 +65,7 @@ def _with_moved_pods(forecast_input: ForecastInput) -> ForecastInput:
     kept = pods_to_keep(forecast_input)
     writes = [ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in kept]
     writes += [ProtectiveWrite(kind=WriteKind.YIELD_POD, name=old) for old in kept.values() if old and old not in kept]
-    successors = {old: name for name, old in kept.items() if old}
+    successors = heirs_of_endpoints(forecast_input, kept)
     return _with_writes(forecast_input, chain(writes, moved_endpoints(forecast_input, successors)))
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -56,9 +56,9 @@ def match_successors(
         if owner[0] == "DaemonSet":
             kept |= dict.fromkeys(_on_newer_nodes(forecast_input, live, {name: pods[name] for name in others}))
             continue
-        # A pod whose Node has left would not start, so its place is taken first.
+        # A pod whose Node has left would not start, so its place is taken first. A pending one has no endpoint.
         free = [name for names in by_node.values() for name in names]
-        free.sort(key=lambda name: forecast_input.may_be_gone(places[name]))
+        free.sort(key=lambda name: (bool(places[name]), forecast_input.may_be_gone(places[name])))
         for name in others:
             if free and is_like(name, free[-1]):
                 kept[name] = free.pop()
@@ -118,3 +118,16 @@ def _on_newer_nodes(forecast_input: ForecastInput, live: OutlineStore, pods: _No
             values = (snapshot.value("Pod", sibling or ""), live.value("Pod", name))
             if has_same_spec(*map(without_affinity, values)):
                 yield name
+
+
+def heirs_of_endpoints(forecast_input: ForecastInput, kept: Mapping[str, str | None]) -> dict[str, str]:
+    """Map pods to those that get their endpoints. On a newer Node, a DaemonSet's pod gets a departed sibling's."""
+    heirs = {old: name for name, old in kept.items() if old}
+    spare = defaultdict(list)
+    for name in (name for name, old in kept.items() if old is None):
+        spare[name[:-5]].append(name)
+    for name in forecast_input.deleted("Pod") if spare else ():
+        pod = forecast_input.snapshot.get("Pod", name) if spare.get(name[:-5]) and name not in heirs else None
+        if pod and forecast_input.has_left(pod.spec.nodeName):
+            heirs[name] = spare[name[:-5]].pop()
+    return heirs

@@ -47,6 +47,7 @@ def pods_after(common, before, after, **fields):
         ({"a": "w1", "b": "w2"}, {"c": "w1"}, "bc"),
         ({"a": "w2"}, {"c": "w1", "d": "w2", "e": "w3"}, "d"),
         ({"a": "w1"}, {"a": "w1", "c": "w2"}, "a"),
+        ({"a": "w1", "b": ""}, {"c": "w2"}, "bc"),
     ],
 )
 def test_the_number_of_replicas_reverts(before, after, expected):
@@ -64,6 +65,7 @@ def test_a_pod_that_had_ended_offers_no_place(state):
         {"container": {"env": [{"name": "injected"}]}},
         {"status": {"phase": "Running"}},
         {"metadata": {"labels": {"injected": "yes"}}},
+        {"metadata": {"annotations": {"kubernetes.io/egress-bandwidth": "1k"}}},
         {"owner": "ReplicaSet web-2"},
     ],
 )
@@ -188,3 +190,21 @@ def test_only_pods_that_could_take_a_place_are_read_and_dns_first():
     others = ["shop/a-2-bbbbb", "shop/b-1-bbbbb", "shop/job-bbbbb"]
 
     assert possible_successors(store([*owners, *AGENT]), sorted(wanted + others), deleted) == wanted
+
+
+def test_a_replica_makes_way_for_a_pod_that_has_finished_since():
+    large = {"resources": {"requests": {"cpu": "800m"}}}
+    before = [replica("a", "w1", container=large), replica("j", "w2", "Job once", large)]
+    after = [replica("c", "w2", container=large), replica("j", "w2", "Job once", large, {"phase": "Succeeded"})]
+
+    assert pods_after(WEB, before, after) == "aj"
+
+
+def test_a_daemon_sets_service_keeps_an_endpoint_although_every_node_was_replaced():
+    endpoint = {"addresses": ["10.0.0.97"], "targetRef": {"kind": "Pod", "name": "agent-0000a"}, "nodeName": "old"}
+    before = [node("old"), agent("a", "old"), ("EndpointSlice", "shop/agent-x", {"endpoints": [endpoint]})]
+
+    _, copy = restore([*AGENT, *before], [*AGENT, node("new"), agent("c", "new")], listed_nodes=[])
+
+    (moved,) = read(copy, "EndpointSlice", "shop/agent-x")["endpoints"]
+    assert (moved["addresses"], moved["conditions"]["ready"]) == (["10.0.0.99"], True)
