@@ -59,7 +59,10 @@ def check_unlisted_nodes(
     unmatched = [host for host in hosts if host.name in unseen and host.node not in nodes]
     if names := [host.name for host in unmatched if host not in inventory.passed_over]:
         what += f" (unless {join_names(names)}, which did not respond, {agree(len(names), 'is', 'are')} among them)"
-    yield warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file, snapshot))
+    if join_names(unlisted) != ", ".join(unlisted):
+        what += "; --json lists all"
+    finding = warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file, snapshot))
+    yield finding.model_copy(update={"nodes": tuple(unlisted)})
 
 
 def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str, snapshot: str) -> str:

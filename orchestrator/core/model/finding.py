@@ -29,6 +29,7 @@ class Finding(Frozen):
         exit_code: The exit code that a blocker stands for. The default, 3, means that the command was refused.
         checked: Whether the check could run. If not, the finding is a warning that says so.
         hosts: The affected hosts. This is set instead of ``host`` if one cause affects several hosts.
+        nodes: All the Nodes that the inventory lacks, of which ``what`` may name only some.
     """
 
     name: str  # not a `Check`: a stored plan may come from a release with other checks
@@ -40,6 +41,7 @@ class Finding(Frozen):
     exit_code: int = 3
     checked: bool = True
     hosts: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
 
 
 def block(name: Check, host: str, what: str, remedy: str, *, can_override: bool = False) -> Finding:
