@@ -1,7 +1,13 @@
 """Two workers, and workloads whose pods move between them."""
 
-from tests.unit.core.applications.objects import pod, running, stored, workload
+import json
 
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.writes import new_values
+from tests.unit.core.applications.objects import NOW_S, all_writes, pod, running, store, stored, workload
+
+READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 HOSTS = {"w1": "host-1", "w2": "host-2"}
 NODES = [stored("Node", name) for name in HOSTS]
 CLAIMED = [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
@@ -22,3 +28,16 @@ def deployment(name, strategy="RollingUpdate", replicas=1, **pod_spec):
 
 def successor_on(node):
     return [*DB[:-1], with_fields(pod("db-0", "StatefulSet db", node=node), "metadata", uid="new")]
+
+
+def restore(snapshot, live, *, protects=False, **fields):
+    fields = {"may_edit": True, "can_park": True, **fields}
+    given = ForecastInput(store(snapshot), NOW_S, None if live is None else store(live), **fields)
+    forecast = forecast_applications(given, protects=protects)
+    assert not forecast.errors
+    writes = all_writes(forecast)
+    return forecast, given.snapshot.with_changes(new_values(writes, given.snapshot, given.live))
+
+
+def read(objects, kind, name):
+    return json.loads(objects.value(kind, name))

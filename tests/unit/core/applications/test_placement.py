@@ -9,7 +9,6 @@ from orchestrator.core.applications.forecast import forecast_applications, no_fo
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_placement import later_nodes, later_pods, lost_ranges
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
-from orchestrator.core.applications.writes import new_values
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.parking import Parking
@@ -19,6 +18,7 @@ from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from tests.support import builders
+from tests.unit.core.applications.moved_pods import READY, read, restore
 from tests.unit.core.applications.objects import (
     DELETING,
     NOW_S,
@@ -32,7 +32,6 @@ from tests.unit.core.applications.objects import (
     workload,
 )
 
-READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 ONCE = {"accessModes": ["ReadWriteOnce"]}
 SEALED = b"k8s:enc:kms:v2:"
 
@@ -94,19 +93,6 @@ class Move:
 
 def _by_name(objects):
     return {(kind, name): content for kind, name, content in objects}
-
-
-def restore(snapshot, live, *, protects=False, **fields):
-    fields = {"may_edit": True, "can_park": True, **fields}
-    given = ForecastInput(store(snapshot), NOW_S, None if live is None else store(live), **fields)
-    forecast = forecast_applications(given, protects=protects)
-    assert not forecast.errors
-    writes = all_writes(forecast)
-    return forecast, given.snapshot.with_changes(new_values(writes, given.snapshot, given.live))
-
-
-def read(objects, kind, name):
-    return json.loads(objects.value(kind, name))
 
 
 def kinds(forecast):

@@ -8,8 +8,8 @@ import pytest
 from orchestrator.core.applications.successors import possible_successors
 from orchestrator.kubernetes.demands import demands
 from orchestrator.kubernetes.outlines import read_outline
+from tests.unit.core.applications.moved_pods import READY, read, restore
 from tests.unit.core.applications.objects import DELETING, store, stored, workload
-from tests.unit.core.applications.test_placement import READY, read, restore
 
 ACCOUNT = stored("ServiceAccount", "shop/web")
 WEB = [ACCOUNT, workload("Deployment", "web"), stored("ReplicaSet", "shop/web-1", owner="Deployment web")]

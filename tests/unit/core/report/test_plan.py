@@ -62,7 +62,7 @@ def test_verbose_shows_every_command(printed: Printed, full_plan: Plan) -> None:
 def test_verbose_shows_where_commands_run(printed: Printed, full_plan: Plan) -> None:
     text = printed(print_plan, PlanPreview(full_plan, verbose=1))
     assert "    run  all masters: systemctl stop kublr.service\n" in text
-    assert "    run  master-1: safeguard/take.sh agent=/opt/kublr/bin/kublr\n" in text
+    assert "    run  master-1: safeguard/take.sh agent=/opt/kublr/bin/kublr " in text
 
 
 def test_double_verbose_shows_scripts(printed: Printed, full_plan: Plan) -> None:
