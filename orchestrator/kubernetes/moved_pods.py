@@ -26,9 +26,9 @@ def has_same_spec(older: bytes, newer: bytes) -> bool:
     """
     if older.startswith(ENCRYPTED_PREFIX) or newer.startswith(ENCRYPTED_PREFIX):
         return False
-    placement: dict[str, None] = {"nodeName": None}
+    placement = ["nodeName"]
     if SCHEDULER.encode() in older:  # an earlier restore has released it
-        placement["schedulerName"] = None
+        placement.append("schedulerName")
     old, new = (read_outline("PodMetadata", pod).metadata for pod in (older, newer))
     if _owners(old) != _owners(new) or _spec(older, placement) != _spec(newer, placement):
         return False
@@ -74,8 +74,11 @@ def _set_by_others(pod: bytes, part: str) -> Iterator[str]:
             yield from (key.removeprefix("f:") for key in fields.get(f"f:{part}", ()))
 
 
-def _spec(pod: bytes, dropped: dict[str, None]) -> bytes:
-    pod = patch_object("Pod", pod, {"spec": dropped})
+def _spec(pod: bytes, dropped: list[str]) -> bytes:
     if pod.startswith(PROTOBUF_PREFIX):
-        return _TOKEN_VOLUME.sub(b"", read_any_kind(pod).raw.spec)
+        spec = read_outline("Pod", pod).spec
+        for name in dropped:
+            spec.ClearField(name)
+        return _TOKEN_VOLUME.sub(b"", spec.SerializeToString(deterministic=True))
+    pod = patch_object("Pod", pod, {"spec": dict.fromkeys(dropped)})
     return _TOKEN_VOLUME.sub(b"", json.dumps(read_document(pod)["spec"], sort_keys=True).encode())

@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
-from functools import cache
-from typing import Any
+from functools import cache, lru_cache
+from typing import Any, TypeVar
 
 from google.protobuf.message import DecodeError
 
 from orchestrator.etcd.descriptors import message_classes
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_document
 
+_T = TypeVar("_T")
 Outline = Any
 Patch = Mapping[str, Any]
 """A JSON merge patch: None removes a field, and a list replaces the whole list. Keys such as "0" patch its items."""
@@ -367,6 +368,20 @@ def as_document(outline: Outline) -> dict[str, Any]:
         elif value.seconds:
             document[field.name] = f"{datetime.fromtimestamp(value.seconds, UTC):%Y-%m-%dT%H:%M:%SZ}"
     return document
+
+
+def cached_by_view(function: Callable[[Outline], _T]) -> Callable[[Outline], _T]:
+    """Cache by the fields that a view has, which a workload's pods share. The argument loses its other fields."""
+
+    @lru_cache(maxsize=4096)
+    def decoding(message_class: Outline, fields: bytes) -> _T:
+        return function(message_class.FromString(fields))
+
+    def cached(outline: Outline) -> _T:
+        outline.DiscardUnknownFields()
+        return decoding(outline.__class__, outline.SerializeToString())
+
+    return cached
 
 
 def as_mapping(entries: Iterable[Outline]) -> dict[str, str]:

@@ -13,7 +13,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline, read_outline
+from orchestrator.kubernetes.outlines import Outline, cached_by_view, read_outline
 
 _TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "CronJob")
 _ROOT_CERTIFICATE = "/kube-root-ca.crt"
@@ -148,7 +148,12 @@ def _pod_uses(snapshot: OutlineStore, workload: Workload, group: PodGroup | None
 
 def _uses(workload: Workload, spec: Outline) -> set[Use]:
     namespace = workload.name.partition("/")[0]
-    return {(DataSource(kind, f"{namespace}/{name}"), key) for kind, name, key in _references(spec) if name}
+    return {(DataSource(kind, f"{namespace}/{name}"), key) for kind, name, key in _named_references(spec)}
+
+
+@cached_by_view
+def _named_references(spec: Outline) -> list[tuple[str, str, str]]:
+    return [(kind, name, key) for kind, name, key in _references(spec) if name]
 
 
 def _references(spec: Outline) -> Iterator[tuple[str, str, str]]:

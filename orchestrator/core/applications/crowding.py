@@ -94,8 +94,8 @@ class _Rooms:
             self._kept[pod.node].append(pod.name)
 
     @cached_property
-    def _stored(self) -> dict[str, dict[str, Counter[str]]]:
-        by_node: dict[str, dict[str, Counter[str]]] = defaultdict(dict)
+    def _stored(self) -> dict[str, dict[str, Mapping[str, int]]]:
+        by_node: dict[str, dict[str, Mapping[str, int]]] = defaultdict(dict)
         for name in self._snapshot.names("Pod"):
             pod = self._snapshot.get("Pod", name, "PodDemands")
             if pod and pod.spec.nodeName in self._kept and not has_ended(pod):
