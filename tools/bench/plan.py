@@ -7,6 +7,7 @@ the API server and the controllers are stopped.
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sys
 import tempfile
@@ -31,6 +32,7 @@ from tools.bench.plan_workload import (
     node_keys,
     pool_keys,
     record_working_day,
+    rescheduled_keys,
     team_keys,
     volume_keys,
 )
@@ -44,8 +46,8 @@ DISK_BATCHES = [range(start, start + 50) for start in range(0, DISKS, 50)]
 MOVED_BATCHES = DISK_BATCHES[::20]
 UNATTACHED = "unattached.db"
 """The snapshot without VolumeAttachments."""
-RELEASE_0_10_0 = "6644ab60"
-"""The last release that reverted Nodes and moved pods."""
+RELEASE_0_11_0 = "3c7f977e"
+"""The last release that replaced the stateless pods that had only moved."""
 
 
 def fill(real: RealCluster, snapshot: Path, before: Keys, after: Keys) -> Member:
@@ -120,18 +122,20 @@ def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> Non
         print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
 
 
-def autoscale(real: RealCluster, snapshot: Path, member: Member, original: Keys) -> None:
-    """Save a snapshot with the StatefulSets' pods on autoscaled Nodes, and then replace those Nodes."""
+def move_pods(real: RealCluster, snapshot: Path, member: Member, original: Keys) -> None:
+    """Save a snapshot with the StatefulSets' pods on autoscaled Nodes. Replace those Nodes, and move other pods."""
     for node in range(POOL_NODES):
         write_changes(member, {}, pool_keys(original, 0, node))
     real.save_snapshot(snapshot)
     for node in range(POOL_NODES):
         write_changes(member, pool_keys(original, 0, node), pool_keys(original, 1, node))
+    for team in range(TEAMS):
+        write_changes(member, *rescheduled_keys(original, team))
 
 
-def compare_autoscaled(inventory: Path, snapshot: Path, homes: Path) -> None:
+def compare_moved(inventory: Path, snapshot: Path, homes: Path) -> None:
     current = Laptop(homes / "current", None)
-    laptops = {"plan": current, "plan of 0.10.0": with_release(current, RELEASE_0_10_0)}
+    laptops = {"plan": current, "plan of 0.11.0": with_release(current, RELEASE_0_11_0)}
     plan = ["plan", "-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy"]
 
     def measure(name: str) -> tuple[str, ProcessUsage]:
@@ -141,11 +145,12 @@ def compare_autoscaled(inventory: Path, snapshot: Path, homes: Path) -> None:
 
     shown = current.run(*plan)
     print(shown.out.partition("\nPlan: ")[2] or shown)
-    if f"{2 * TEAMS:,} pods that only moved" not in " ".join(shown.out.split()):
-        raise SystemExit("the plan does not keep every moved pod, so its time would mean nothing")
-    measure("plan of 0.10.0")  # compiles the bytecode
+    kept = re.search(r"([0-9,]+) pods that only moved", " ".join(shown.out.split()))
+    if kept is None or int(kept[1].replace(",", "")) <= 2 * TEAMS:
+        raise SystemExit("the plan does not keep the moved pods, so its time would mean nothing")
+    measure("plan of 0.11.0")  # compiles the bytecode
     rounds = run_in_turns(laptops, measure, round_count())
-    print(f"after {POOL_NODES} Nodes have left, {POOL_NODES} have joined, and {2 * TEAMS:,} pods have moved:")
+    print(f"after {POOL_NODES} Nodes have left, {POOL_NODES} have joined, and {kept[1]} moved pods stay:")
     for name in laptops:
         cpu_s, memory_mb = medians(rounds, name)
         print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
@@ -174,8 +179,8 @@ def main() -> int:
             member = fill(real, snapshot, before, after)
             if os.environ.get("CASE") != "autoscaled":
                 compare(real.inventory, snapshot, Path(directory), member)
-            autoscale(real, snapshot, member, before)
-            compare_autoscaled(real.inventory, snapshot, Path(directory))
+            move_pods(real, snapshot, member, before)
+            compare_moved(real.inventory, snapshot, Path(directory))
     finally:
         real.down()
     print(describe_machine(load_before))

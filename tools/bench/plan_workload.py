@@ -76,6 +76,18 @@ def pool_keys(original: Keys, generation: int, node: int) -> Keys:
     return keys
 
 
+def rescheduled_keys(original: Keys, team: int) -> tuple[Keys, Keys]:
+    """Return ten of a team's stateless pods, and their successors on another Node."""
+    pods = _select(team_keys(original, team), "^/registry/pods/.*/web-")
+    old = dict(list(pods.items())[:10])
+    new = {}
+    for number, (key, pod) in enumerate(old.items()):
+        suffix = b"bbbb%c" % b"bcdfghjklm"[number]
+        patch = {"metadata": {"uid": str(uuid4())}, "spec": {"nodeName": _node_name(team + 2)}}
+        new[key[:-5] + suffix] = patch_object("Pod", pod.replace(key[-5:], suffix), patch)
+    return old, new
+
+
 def volume_keys(disks: range) -> Keys:
     names = [f"disk-{number}" for number in disks]
     return {

@@ -7,8 +7,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+import yaml
+
 from harness.commands import each, run
-from harness.real.addons.install import MASTER, OPERATOR_GATE
+from harness.real.addons.install import CNI_CONFIG, MASTER, OPERATOR_GATE, configure_cni
 from harness.real.cluster import RealCluster
 
 _CTR = ("ctr", "--namespace", "k8s.io")
@@ -25,6 +27,24 @@ def power_on(real: RealCluster, worker: str) -> None:
     if not container["State"]["Running"]:
         _remove_cgroups(container["Id"])
         real.machines.wake(worker)
+
+
+def replace_worker(real: RealCluster, worker: str, node: str) -> None:
+    """Drain and reset the worker, and join it as another Node: a stand-in for a new machine."""
+    inventory = yaml.safe_load(real.inventory.read_text())
+    entry = inventory["workers"]["hosts"][worker]
+    old = entry.get("node", worker)
+    real.kubectl("drain", old, "--ignore-daemonsets", "--delete-emptydir-data")
+    real.machines.exec(worker, ["kubeadm", "reset", "--force"])
+    real.machines.shell(worker, f"rm -rf {CNI_CONFIG} /var/lib/cni; ip link del cni0; ip link del flannel.1")
+    real.kubectl("delete", "node", old)
+    join = real.machines.shell(MASTER, "kubeadm token create --print-join-command").split()
+    real.machines.exec(worker, [*join, "--node-name", node, "--ignore-preflight-errors=all"])
+    real.wait(lambda: real.kubectl("get", "node", node, "--output=jsonpath={.spec.podCIDR}"), f"pod CIDR of {node}")
+    configure_cni(real.machines, worker, node)
+    real.kubectl("wait", f"node/{node}", "--for=condition=Ready", "--timeout=300s")
+    entry["node"] = node
+    real.inventory.write_text(yaml.safe_dump(inventory))
 
 
 def _remove_cgroups(container_id: str) -> None:

@@ -31,7 +31,7 @@ MASTER = "master-1"
 WORKERS = ("worker-1", "worker-2", "worker-3")
 OPERATOR_GATE = "/var/lib/real/operator/closed"
 """While this file exists on the master, a new container of the operator waits."""
-_CNI_CONFIG = "/etc/cni/net.d/10-bridge.conflist"
+CNI_CONFIG = "/etc/cni/net.d/10-bridge.conflist"
 _VXLAN_MTU = 1450
 _COREFILE = """.:53 {
     errors
@@ -67,7 +67,7 @@ def _install_addons(machines: Machines) -> None:
     pod_subnet = yaml.safe_load(configuration)["networking"]["podSubnet"]
     log_progress("starting kube-proxy and flannel")
     _install(machines, _kube_proxy(machines, configuration) + _flannel(pod_subnet))
-    each(machines.hosts.nodes, lambda host: _configure_cni(machines, host.name))
+    each(machines.hosts.nodes, lambda host: configure_cni(machines, host.name, host.name))
     # Otherwise both CoreDNS pods would go to the first Node that is ready.
     _kubectl(machines, "wait", "nodes", "--all", "--for=condition=Ready", f"--timeout={TIMEOUT_S}s")
     log_progress("starting CoreDNS, CloudNativePG and the clients")
@@ -81,13 +81,13 @@ def _isolate(machines: Machines, host: str) -> None:
     for name, folder in (("isolate.sh", "/usr/local/lib/real"), ("real-isolate.service", "/etc/systemd/system")):
         machines.write(host, f"{folder}/{name}", (HERE / "host" / name).read_bytes(), mode="644")
     machines.exec(host, ["systemctl", "enable", "--now", "real-isolate.service"])
-    machines.exec(host, ["rm", _CNI_CONFIG])
+    machines.exec(host, ["rm", CNI_CONFIG])
     machines.exec(host, ["systemctl", "restart", "containerd.service"])
 
 
-def _configure_cni(machines: Machines, host: str) -> None:
+def configure_cni(machines: Machines, host: str, node: str) -> None:
     """Set up the bridge plugin as flannel's CNI plugin would, which Debian does not have."""
-    subnet = _kubectl(machines, "get", "node", host, "--output=jsonpath={.spec.podCIDR}")
+    subnet = _kubectl(machines, "get", "node", node, "--output=jsonpath={.spec.podCIDR}")
     bridge = {
         "type": "bridge",
         "bridge": "cni0",
@@ -96,7 +96,7 @@ def _configure_cni(machines: Machines, host: str) -> None:
         "mtu": _VXLAN_MTU,
         "ipam": {"type": "host-local", "ranges": [[{"subnet": subnet}]]},
     }
-    machines.write(host, _CNI_CONFIG, json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]}))
+    machines.write(host, CNI_CONFIG, json.dumps({"cniVersion": "0.4.0", "name": "pods", "plugins": [bridge]}))
 
 
 def _kube_proxy(machines: Machines, configuration: str) -> list[Manifest]:
