@@ -34,7 +34,8 @@ Measure (see docs/benchmarks.md):
   make bench-wide      many workers behind a bastion, over a thin and a fast uplink: WORKERS=24 MS=100 MBIT_S=0.5
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
-  make release         dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
+  make dist            dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
+  make release         the same, if every stage of e2e-full has passed on this code
   make record-release  record new options, keys and host scripts, which later releases must keep
   make constraints     pin the newest Python packages for the tests
   make kubernetes-schema  regenerate the table of built-in kinds from Kubernetes' Go modules
@@ -141,15 +142,17 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 
 .PHONY: e2e-full full-other-linux full-loopback full-backup-years full-manual-restores full-lab full-newest
 .PHONY: full-addons full-disks full-kubeadm full-upgrade full-kublr full-external-etcd
-STAGES := full-lab full-newest full-kubeadm full-addons full-disks full-upgrade full-kublr full-external-etcd
-STAGES += full-loopback full-backup-years full-manual-restores full-other-linux release
-e2e-full:
+FULL_STAGES := full-lab full-newest full-kubeadm full-addons full-disks full-upgrade full-kublr full-external-etcd
+FULL_STAGES += full-loopback full-backup-years full-manual-restores full-other-linux
+STAGES := $(FULL_STAGES) dist
+e2e-full: $(VENV_READY)
 	@sh tests/e2e/prepare.sh full
-	@sh .ci/stages e2e-images $(STAGES)
+	@sh .ci/stages e2e-images $$(.venv/bin/python -m tools.stages order $(STAGES))
 
-# The rest of `make test` starts no program that another Linux could lack.
+$(FULL_STAGES): PYTEST += -p tests.support.resume
+
 full-other-linux: programs
-	.venv/bin/python -m tests.e2e.other_linux make demo shellcheck integration
+	.venv/bin/python -m tests.e2e.other_linux make programs demo shellcheck
 
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.
 # xdist would start with the files that have the most tests, and end with the slowest file alone.
@@ -177,7 +180,7 @@ full-kublr: $(VENV_READY)
 
 full-addons: $(VENV_READY)
 	ADDONS=yes $(PYTEST) $(SLOWEST) tests/e2e/real/addons
-	ADDONS=yes CNPG=1.25.1 $(PYTEST) $(SLOWEST) $(addprefix tests/e2e/real/addons/test_,databases.py rolling_update.py)
+	ADDONS=yes CNPG=1.25.1 $(PYTEST) $(SLOWEST) tests/e2e/real/addons -k 'switchover or starts_first'
 
 full-disks: $(VENV_READY)
 	DISKS=yes $(PYTEST) $(SLOWEST) -rP tests/e2e/real/disks -k 'not killed'
@@ -209,7 +212,7 @@ test-shells: programs
 
 # --- Maintenance ---
 
-.PHONY: constraints kubernetes-schema record-release release
+.PHONY: constraints kubernetes-schema record-release release dist
 # Without pins, a new release of any package could fail the tests of a commit that passed the day before.
 constraints:
 	@sh tools/venv.sh create .cache/newest
@@ -224,9 +227,13 @@ record-release: $(VENV_READY)
 kubernetes-schema: $(VENV_READY)
 	.venv/bin/python -m tools.schema
 
+release: $(VENV_READY)
+	@.venv/bin/python -m tools.stages check $(FULL_STAGES)
+	@$(MAKE) --no-print-directory dist
+
 # The build is reproducible.
-release: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
-release: $(PUBLISH_READY)
+dist: export SOURCE_DATE_EPOCH = $(shell git log -1 --format=%ct)
+dist: $(PUBLISH_READY)
 	.venv/bin/mypy --platform darwin
 	rm -rf dist
 	.venv/bin/python -m build --outdir dist

@@ -74,13 +74,15 @@ jobs:
           - full-newest
           - full-kubeadm
           - full-addons
+          - full-disks
           - full-upgrade
           - full-kublr
           - full-external-etcd
           - full-loopback
+          - full-backup-years
           - full-manual-restores
           - full-other-linux
-          - release
+          - dist
     steps:
       - uses: actions/checkout@v5
         with:

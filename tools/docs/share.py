@@ -1,4 +1,4 @@
-"""`make release`: generate man pages and shell completions from the CLI's definitions.
+"""`make dist`: generate man pages and shell completions from the CLI's definitions.
 
     python -m tools.docs.share ARCHIVE
 
