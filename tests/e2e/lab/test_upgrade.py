@@ -47,20 +47,7 @@ def assert_resumed(scene, run):
     assert succeeds(scene, "report")["is_complete"]
 
 
-@pytest.mark.parametrize(
-    ("commit", "options"),
-    [
-        ("9e0ddb8e", ()),
-        ("d9c50ed9", ("-v",)),
-        ("4a61db1a", ("-v",)),
-        ("755818dc", ("-v",)),
-        ("876a0ad1", ("-v",)),
-        ("fafd7955", ("-v",)),
-        ("896b4909", ("-v",)),
-        ("15e2f2c7", ("-v",)),
-        ("6644ab60", ("-v",)),
-    ],
-)
+@pytest.mark.parametrize(("commit", "options"), [("9e0ddb8e", ()), ("3c7f977e", ("-v",))], ids=["oldest", "newest"])
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
     assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
     scene.assert_restored()

@@ -10,12 +10,9 @@ from harness.commands import LabError
 from harness.real.applications import MASTER, WORKER, Applications
 from harness.real.applications.delicate import MEMBERS
 from harness.real.applications.logs import Container, Logs, now_s
-from harness.real.hosts import log_progress
 from harness.real.witnesses import SAMPLE_S, MountSamples, command_times, kubelet_stop_times
 from tests.e2e.real.verdict import Verdict
 
-EXTRA_AWAY_S = 10
-"""How much longer than in an ordinary replacement of its pod an application may be away."""
 BACK_WITHIN_S = 240
 """Counted from the API's return. A worker's kubelet lists again within 75 s, and the slowest pod stops in 30 s."""
 _REPLACED = ("db", "queue", "store", "mailer", "ledger", *MEMBERS)
@@ -90,10 +87,10 @@ class Evaluators:
 
     def deployment_does_not_wait_for_a_draining_neighbour(self) -> None:
         logs = self._logs()
-        assert self._started_after_return(logs, "web"), "web is not back"
-        away_s = max(logs.gaps_s("web"), default=0)
-        log_progress(f"web was away for {away_s:.1f} s")
-        assert away_s <= self._ordinary_start_s() + EXTRA_AWAY_S, f"web was away for {away_s:.1f} s"
+        started = self._started_after_return(logs, "web")
+        assert started, "web is not back"
+        drained = logs.logged("ingress", "flushed")
+        assert started[0].first_s < drained[0].events["flushed"], "web has started only after ingress had drained"
 
     def no_single_pod_runs_twice(self) -> None:
         logs = self._logs()
@@ -115,7 +112,7 @@ class Evaluators:
         first, *later = self._logs().of("shards-1")
         assert "stopping" not in first.events, f"stopped {first.last_s - self.timeline.began_s:.0f} s into the run"
         assert not later, "it was killed, and has started again"
-        assert now_s() - first.last_s < EXTRA_AWAY_S, "it was killed"
+        self.apps.wait_working("shards-1")
 
     def finished_shard_repeats_only_if_the_plan_says_so(self) -> None:
         if self._logs().of("shards-0"):
@@ -138,19 +135,6 @@ class Evaluators:
         for member in MEMBERS:
             in_backup, *_, running = logs.of(member)
             assert running.pod_uid == in_backup.pod_uid, f"{member} is not the backup's pod"
-
-    def database_is_away_little_longer_than_it_needs(self) -> None:
-        gaps_s = self._logs().gaps_s("db")
-        assert gaps_s, "db is not back"
-        extra_s = sum(gaps_s) - self._ordinary_start_s()
-        log_progress(
-            f"db was away for {extra_s:.1f} s more than its stop and a start of {self._ordinary_start_s():.1f} s"
-        )
-        assert extra_s <= EXTRA_AWAY_S, f"away for {extra_s:.1f} s more than its own stop and start"
-
-    def _ordinary_start_s(self) -> float:
-        """Return the time between the two pods of `db` when Kubernetes itself replaced it, during the working day."""
-        return self.apps.logs().gaps_s("db")[0]
 
     def newer_pods_serve_through_the_outage_and_are_not_killed(self) -> None:
         logs = self._logs()

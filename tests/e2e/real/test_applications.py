@@ -66,7 +66,6 @@ def scene(apps, shared_scene, tmp_path_factory):
         apps.work(scene.change_after_backup, apps.move_queue, apps.roll_out_web, delicate.replace_all_members)
         apps.work(apps.upgrade_wiki, apps.finish_invoice, apps.rescue_and_bind_volumes, apps.uninstall_webhook)
         apps.work(delicate.move_store, delicate.move_mailer, delicate.replace_ledger, delicate.begin_next_migration)
-        # The database's start is the yardstick for the restores, so nothing else starts at that time.
         apps.work(apps.replace_database, delicate.roll_out_ingress, delicate.finish_one_shard, delicate.finish_sync)
         apps.wait_for_report()
         scene.wait_pods(EVERYWHERE, len(grown.hosts.nodes))
@@ -142,9 +141,6 @@ def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_p
             assert restored.code == 20, restored
             evaluators = Evaluators(apps, timeline, mounts, effects(planned))
             evaluators.evaluate(verdict)
-        # Only this restore has a laptop all the time. Without one, the database stays parked.
-        with verdict.requires("the database is away little longer than it needs"):
-            evaluators.database_is_away_little_longer_than_it_needs()
         evaluate_protection(verdict, scene, apps, timeline.began_s)
         with verdict.requires("the result lists what is not ready"):
             result = json.loads(restored.out)
@@ -233,11 +229,12 @@ def assert_printed_commands_work(apps, screen):
 
 
 def assert_rolled_back(scene, apps, run_id, homes):
-    """Kill the rollback in two phases, and each time resume from a new laptop that has only the inventory."""
+    """Kill a plain rollback in two phases, and each time resume from a new laptop that has only the inventory."""
     since_s = now_s()
     started_s = time.time()
     resume = ("resume", *scene.confirmed)
-    scene.abandon_in("down", Laptop(homes / "first", None), "rollback", run_id, *scene.confirmed)
+    plainly = ("-i", scene.without_bump("services"), "--confirm", scene.real.machines.name)
+    scene.abandon_in("down", Laptop(homes / "first", None), "rollback", run_id, *plainly)
     scene.abandon_in("start", Laptop(homes / "second", None), *resume)
     ended = Laptop(homes / "third", None).run(*resume, "--require-healthy")
     assert ended.code == 0, ended

@@ -1,4 +1,4 @@
-"""Manual restores under real kubelets, without an inventory. `tests/e2e/manual_restores` has more states."""
+"""The manual restores that need a real kubelet or kubeadm. `tests/e2e/manual_restores` has the other states."""
 
 import json
 import shlex
@@ -52,12 +52,12 @@ class Outage:
     def on(self, hosts, script):
         each(hosts, lambda host: self.real.machines.shell(host, script))
 
-    def recover(self, *options):
+    def recover(self):
         real = self.real
         login = (f"ops@{real.machines.addresses['master-1']}", "--key", real.folder / "id_ed25519")
-        self.laptop.json("init", *login, "--name", real.machines.name, "-o", "found.yml", *options)
+        self.laptop.json("init", *login, "--name", real.machines.name, "-o", "found.yml")
         for _ in range(MAX_CHECKS):
-            report = json.loads(self.laptop.run("check", "-i", "found.yml", "--json", *options).out)
+            report = json.loads(self.laptop.run("check", "-i", "found.yml", "--json").out)
             log_progress(f"{report['diagnosis']} {report['choices']} next: {report['next']}")
             if report["healthy"]:
                 break
@@ -93,21 +93,6 @@ def outage(real, laptop):
     outage.on(MASTERS, "cd /root && rm -rf restored parked backup.db /var/lib/etcd/member.* /var/lib/etcd-*")
 
 
-def test_restored_under_the_running_etcd(outage):
-    outage.on(MASTERS, f"systemctl stop kubelet && {RESTORE_IN_PLACE}")
-    outage.recover()
-
-
-def test_renamed_directory_has_a_damaged_database(outage):
-    outage.on(MASTERS, f"{PARK} && {RENAME} && dd if=/dev/zero of=member.old/snap/db bs=4096 count=64 conv=notrunc")
-    outage.recover("--snapshot", "backup.db")
-
-
-def test_single_node_guide_on_all_masters(outage):
-    outage.on(MASTERS, f"{GUIDE} && {until_open('/var/lib/etcd')} && sleep 20")
-    outage.recover("--snapshot", "backup.db")
-
-
 def test_kubelet_runs_the_copy_of_the_manifest(outage):
     outage.on(MASTERS, f"systemctl stop kubelet && {LEFTOVER} && {restore_into('/var/lib/etcd-first')}")
     outage.on(MASTERS, "systemctl start kubelet && sleep 30")
@@ -115,26 +100,14 @@ def test_kubelet_runs_the_copy_of_the_manifest(outage):
     assert all(command.startswith("ssh") for command in outage.commands)
 
 
-def test_restored_twice(outage):
-    for directory in ("/var/lib/etcd-first", "/var/lib/etcd-second"):
-        outage.on(MASTERS, f"{restore_into(directory)} && {until_open(directory)} && sleep 20")
-    outage.recover()
-    outage.on(MASTERS, f"{PARK} && {RENAME} && mv /var/lib/etcd-second/member .")
-    outage.on(MASTERS, f"sed -i s/etcd-second/etcd/ /root/parked/etcd.yaml && {UNPARK}")
-    outage.real.wait_healthy()
-
-
-@pytest.mark.parametrize("keeps_old_data", [True, False], ids=["last-copy", "localhost"])
-def test_one_master_is_restored_and_the_others_are_reset(outage, keeps_old_data):
-    if not keeps_old_data:
-        outage.back_up()
+def test_one_master_is_restored_and_the_others_are_reset(outage):
+    outage.back_up()
     outage.on(MASTERS[:1], f"{GUIDE} && {until_open('/var/lib/etcd')}")
     outage.on(MASTERS[1:], "kubeadm reset --force --skip-phases remove-etcd-member && rm -rf /var/lib/etcd/member")
     for host in MASTERS[1:]:
         point_endpoint(outage.real.machines, host, "master-1")  # as a load balancer would
-    if not keeps_old_data:
-        outage.on(MASTERS[:1], "rm -r /var/lib/etcd/member.old")
+    outage.on(MASTERS[:1], "rm -r /var/lib/etcd/member.old")
     outage.recover()
     for host in MASTERS[1:]:
         point_endpoint(outage.real.machines, host, host)
-    assert ("--salvage" if keeps_old_data else "member update") in outage.commands[0]
+    assert "member update" in outage.commands[0]

@@ -2,11 +2,9 @@
 
 import json
 import shlex
-import time
 
 import pytest
 
-from orchestrator.core.timeouts import DEPENDENCY_WAIT_S
 from tests.e2e.loopback.recover.cluster import create, get, orchestrator
 from tests.e2e.loopback.recover.steps import FINALIZER, access, assert_bound, create_pvc, follow_steps, hold, recover
 from tests.support.watching import wait_until
@@ -168,9 +166,8 @@ def test_webhook_that_blocks_its_own_service(plane, namespace):
         before[f"{kind}/own"] = create(plane, f"admissionregistration.k8s.io/v1/{kind}", "own", webhooks=webhooks)
     plane.kubectl("delete", "-n", namespace, "service/hook", "deploy/hook")
 
-    started_s = time.monotonic()
     ended = undo_deletion(plane, "-n", namespace)
-    assert time.monotonic() - started_s < DEPENDENCY_WAIT_S
+    assert "waiting for a webhook" not in ended.err
     follow_steps(plane, ended)
     assert get(plane, "service/hook", namespace)
     for name, value in before.items():
