@@ -60,7 +60,7 @@ def check_unlisted_nodes(
     if names := [host.name for host in unmatched if host not in inventory.passed_over]:
         what += f" (unless {join_names(names)}, which did not respond, {agree(len(names), 'is', 'are')} among them)"
     if join_names(unlisted) != ", ".join(unlisted):
-        what += "; --json lists all"
+        what += "; `check --json` lists all"
     finding = warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file, snapshot))
     yield finding.model_copy(update={"nodes": tuple(unlisted)})
 
