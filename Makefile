@@ -152,6 +152,7 @@ e2e-full: $(VENV_READY)
 $(FULL_STAGES): PYTEST += -p tests.support.resume
 
 full-other-linux: programs
+	@git diff --quiet HEAD -- ':!tests/stages.txt' || { echo "error: this stage tests a clone, so commit first" >&2; exit 1; }
 	.venv/bin/python -m tests.e2e.other_linux make programs demo shellcheck
 
 # The demo runs separately, because probes in other tests would mistake its processes for their own host's.

@@ -1,8 +1,9 @@
 """Which code each stage of `make e2e-full` has passed on.
 
-record STAGE STATUS   rewrite the stage's line
-order STAGE...        print the stages, first those that have failed
-check STAGE...        fail unless each has passed on this code, or its line says why it was not repeated
+hash                      print the hash of the code
+record STAGE STATUS HASH  rewrite the stage's line, with the hash from before it began
+order STAGE...            print the stages, first those that have failed
+check STAGE...            fail unless each has passed on this code, or its line says why it was not repeated
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ ROOT = Path(__file__).parents[1]
 LINES = "tests/stages.txt"
 PRODUCT_AND_HARNESS = (
     *("orchestrator/", "templates/", "inventories/", "pyproject.toml"),
-    *("harness/", "docker-compose.test.yml", "tests/constraints.txt"),
+    *("harness/", "docker-compose.test.yml", "Containerfile", "tests/constraints.txt"),
 )
 _AFTER_THE_RUN = (LINES, "tests/releases/")
 _FAILED = "failed"
@@ -39,7 +40,8 @@ def hash_of(digests: Mapping[str, str], prefixes: Iterable[str]) -> str:
 
 def code_hash(root: Path) -> str:
     digests = read_digests(root)
-    return hash_of({name: digests[name] for name in digests if not name.endswith(".md")}, ("tests/", "tools/"))
+    code = {name: digests[name] for name in digests if not name.endswith(".md")}
+    return hash_of(code, ("tests/", "tools/", "Makefile", "docs/monitoring/"))
 
 
 def is_proven(line: str, current: str) -> bool:
@@ -50,9 +52,11 @@ def is_proven(line: str, current: str) -> bool:
 def main(command: str, arguments: list[str], root: Path = ROOT) -> int:
     file = root / LINES
     lines = dict(line.split(maxsplit=1) for line in file.read_text().splitlines() if " " in line.strip())
-    if command == "record":
-        stage, status = arguments
-        lines[stage] = code_hash(root) if status == "0" else _FAILED
+    if command == "hash":
+        print(code_hash(root))
+    elif command == "record":
+        stage, status, tested = arguments
+        lines[stage] = tested if status == "0" else _FAILED
         file.write_text("".join(f"{name} {lines[name]}\n" for name in sorted(lines)))
     elif command == "order":
         print(*sorted(arguments, key=lambda stage: lines.get(stage) != _FAILED))

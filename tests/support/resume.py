@@ -3,6 +3,7 @@
 import hashlib
 import os
 import posixpath
+import re
 from functools import cache
 
 import grimp
@@ -10,7 +11,7 @@ import pytest
 
 from tools.stages import hash_of, read_digests
 
-_VARIANT = ("LAYOUT", "KUBERNETES", "ETCD", "CNPG", "ADDONS", "DISKS")
+_VARIANT = ("LAYOUT", "KUBERNETES", "ETCD", "CNPG", "ADDONS", "DISKS", "OLD_ETCD", "LAPTOP_PROGRAM")
 """One test runs with several values of these."""
 
 
@@ -21,13 +22,14 @@ def pytest_configure(config):
 class PassedTests:
     def __init__(self, config):
         self._cache = config.cache
+        self._root = config.rootpath
         self._digests = read_digests(config.rootpath)
         self._imports = grimp.build_graph("tests", "tools", cache_dir=None)
         self._hash = cache(self._hash_of_file)
         self._running = set()
 
     def _hash_of_file(self, path):
-        """Hash the test, its conftests, its package's helpers and data, and whatever those import."""
+        """Hash the test, its conftests, its package's helpers and data, and whatever those import or name."""
         directory = f"{posixpath.dirname(path)}/"
         files = {path}
         for name in self._digests:
@@ -42,7 +44,17 @@ class PassedTests:
                 files |= {f"{stem}.py", f"{stem}/__init__.py"}
                 if imported.startswith("tools."):  # They have scripts and data.
                     files.add(f"{posixpath.dirname(stem)}/" if stem.count("/") > 1 else stem)
-        return hash_of(self._digests, files)
+        return hash_of(self._digests, files.union(self._named_in(files)))
+
+    def _named_in(self, files):
+        sources = (name for name in files & self._digests.keys() if name.startswith("tests/") and name.endswith(".py"))
+        words = set(re.findall(r"[\w.-]+", "".join((self._root / name).read_text() for name in sources)))
+        if "tools/docs/" in files:
+            yield from ("docs/", "README.md", "CHANGELOG.md")
+        for name in self._digests:
+            word = name.removesuffix(".py").replace("/", ".") if name.endswith(".py") else posixpath.basename(name)
+            if word in words:
+                yield name
 
     def _entry(self, test):
         variant = [os.environ.get(name, "") for name in _VARIANT]
@@ -51,6 +63,8 @@ class PassedTests:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_modifyitems(self, config, items):
+        if not items:
+            raise pytest.UsageError("this stage selects no test")
         results = {}
         for item in items:
             key, current = self._entry(item.nodeid)

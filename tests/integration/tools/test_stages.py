@@ -20,7 +20,8 @@ def root(tmp_path):
         "orchestrator/product.py": "",
         "tests/support/shared.py": "",
         "tests/a/test_a.py": TEST.format(name="a", imports="import tests.support.shared"),
-        "tests/b/test_b.py": TEST.format(name="b", imports=""),
+        "tests/b/test_b.py": TEST.format(name="b", imports="PAGE = 'docs/page.md'"),
+        "docs/page.md": "",
         "pytest.ini": "",
         ".gitignore": "__pycache__",
         stages.LINES: "",
@@ -48,6 +49,8 @@ def test_a_second_run_has_only_the_failed_and_the_affected_tests(root):
     assert run() == ""
     (root / "tests/support/shared.py").write_text("changed = 1")
     assert run() == "a"
+    (root / "docs/page.md").write_text("changed")
+    assert run() == "b"
     assert run(CNPG="older") == "ab"
 
 
@@ -55,12 +58,12 @@ def test_a_release_needs_each_stage_on_its_code_or_a_reason(root, capsys):
     def is_accepted():
         return stages.main("check", ["full-a", "full-b"], root) == 0
 
-    stages.main("record", ["full-a", "0"], root)
-    stages.main("record", ["full-b", "2"], root)
+    stages.main("record", ["full-a", "0", stages.code_hash(root)], root)
+    stages.main("record", ["full-b", "2", stages.code_hash(root)], root)
     stages.main("order", ["full-a", "full-b"], root)
     assert capsys.readouterr().out == "full-b full-a\n"
     assert not is_accepted()
-    stages.main("record", ["full-b", "0"], root)
+    stages.main("record", ["full-b", "0", stages.code_hash(root)], root)
     assert is_accepted()
 
     (root / "orchestrator/product.py").write_text("changed")
