@@ -85,13 +85,15 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         plan for plan in (*since, *(past.plan for past in runs)) if plan.snapshot and plan.snapshot.kube_system_uid
     ]
     prefixes = {plan.cost.prefix.rstrip("/") for plan in known if plan.cost}
+    restored_revision = min((plan.snapshot.revision for plan in since if plan.snapshot), default=2)
     for master in target.masters:
         live = master.facts.member.live
         assert live is not None
         # A host without an API server does not know a custom prefix.
         api = master.facts.api
         knows_prefix = prefixes <= {api.etcd_prefix.rstrip("/")} if known else api.is_installed
-        is_missing = live.lacks_kube_system and knows_prefix
+        # An etcd for events never has that namespace, so without a known UID only the revision shows an empty start.
+        is_missing = live.lacks_kube_system and knows_prefix and bool(known or live.revision < restored_revision)
         if is_missing or (live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)):
             state = "has no kube-system namespace" if is_missing else "serves another cluster"
             paths = _list_paths(target, list(target.leftovers))

@@ -360,6 +360,15 @@ def test_finish_keeps_the_last_copies_beside_an_etcd_that_has_started_empty(live
         assert not list(finish.check_same_cluster(target, runs))
 
 
+@pytest.mark.parametrize("is_empty", [True, False])
+def test_finish_goes_by_the_revision_of_an_etcd_that_may_never_have_had_kube_system(is_empty) -> None:
+    target = finishable(kube_system_uid=None, lacks_kube_system=True, revision=1 if is_empty else 10**9)
+    snapshot = target.plan.snapshot.model_copy(update={"kube_system_uid": None})
+    target = replace(target, plan=target.plan.model_copy(update={"snapshot": snapshot}))
+    with pytest.raises(RefusedError, match="no kube-system") if is_empty else nullcontext():
+        assert [finding.checked for finding in finish.check_same_cluster(target, ())] == [False]
+
+
 def test_finish_only_warns_of_an_unknown_cluster() -> None:
     (finding,) = finish.check_same_cluster(finishable(kube_system_uid=None), ())
     assert not finding.checked
