@@ -5,12 +5,11 @@ systemd and rclone are stand-ins there, so the upload does not leave its host.
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
 
-from tests.integration.demo.visitor import greeting_commands, visit
+from tests.integration.demo.visitor import assert_sample, greeting_commands, visit
 from tools.docs import markdown
 
 pytestmark = pytest.mark.full
@@ -18,14 +17,6 @@ pytestmark = pytest.mark.full
 PAGE = markdown.ROOT / "docs/quick-start.md"
 NOT_RUN = {"pipx install ."}
 """The demo's laptop has no package index. `make e2e` installs the wheel."""
-_MEASURED = re.compile(r"(?<![\w-])\d[\w:.,-]*(?: (?:[KM]i)?B)?|\d{8}t\d{6}z")
-"""Counts, sizes and times, but not the digits in a name such as master-1."""
-
-
-def wording(text: str) -> str:
-    """Return the text without what differs from run to run. A busy machine can add a warning, or a second estimate."""
-    masked = _MEASURED.sub("N", " ".join(text.split()))
-    return masked.replace("N warnings", "N warning").replace(" (N with Kublr's agent)", "")
 
 
 def test_quick_start_runs_as_printed(directory: Path) -> None:
@@ -41,7 +32,6 @@ def test_quick_start_runs_as_printed(directory: Path) -> None:
                     if command not in NOT_RUN:
                         output = visitor.run(command)
             else:
-                for excerpt in block.text.split("..."):
-                    assert wording(excerpt) in wording(output)
+                assert_sample(block.text, output)
         assert ".db.age" in visitor.run("ssh master-1 ls store/prod-1")
         visitor.leave()

@@ -25,6 +25,8 @@ WITHIN_S = 600
 _QUESTION = r"Type the cluster's name[^:]*: $"
 _PROMPT = re.escape(PROMPT) + "$"
 _COMMAND = re.compile(r"(?:^|: |  |\$ )(?:orchestrator|ssh|cat) |^    --?[a-z]")
+_MEASURED = re.compile(r"(?<![\w-])\d[\w:.,-]*(?: (?:[KM]i)?B)?|\d{8}t\d{6}z")
+"""Counts, sizes and times, but not the digits in a name such as master-1."""
 
 
 @dataclass
@@ -36,6 +38,9 @@ class Visitor:
 
     def read_until(self, pattern: str | None) -> str:
         """Return the new text on the screen, once the output ends with the pattern or, without one, has ended."""
+        return _screen(self._read_bytes(pattern))
+
+    def _read_bytes(self, pattern: str | None) -> bytes:
         output = b""
         deadline = time.monotonic() + WITHIN_S
         while not (pattern and re.search(pattern.encode(), output[-4096:])):
@@ -46,7 +51,7 @@ class Visitor:
             except OSError:
                 assert pattern is None, f"the demo has ended:\n{_screen(output)}"
                 break
-        return _screen(output)
+        return output
 
     def wait_for_shell(self) -> str:
         """Return all that the demo shows before its first prompt."""
@@ -68,6 +73,15 @@ class Visitor:
         code = self.type("echo $?").split()[-1]
         assert code == "0", f"$ {command}\n{output}\nexit {code}"
         return output
+
+    def interrupt(self, command: str, phase: str) -> None:
+        """Start a run, and press Ctrl-C in one of its phases."""
+        os.write(self.window, f"{command}\n".encode())
+        self.read_until(_QUESTION)
+        os.write(self.window, f"{self.cluster}\n".encode())
+        self._read_bytes(rf"phase \d+/\d+.{{0,20}} {phase}")
+        os.write(self.window, b"\x03")
+        self._read_bytes(_PROMPT)  # The rest of a live screen cannot be rendered.
 
     def leave(self) -> str:
         os.write(self.window, b"exit\n")
@@ -120,3 +134,15 @@ def assert_no_broken_word(screen: str) -> None:
     for line in screen.splitlines():
         if len(line) > COLUMNS:
             assert _COMMAND.search(line) or "/" in line.split()[-1], line
+
+
+def _wording(text: str) -> str:
+    """Return the text without what differs from run to run. A busy machine can add a warning, or a second estimate."""
+    masked = _MEASURED.sub("N", " ".join(text.split()))
+    return masked.replace("N warnings", "N warning").replace(" (N with Kublr's agent)", "")
+
+
+def assert_sample(sample: str, output: str) -> None:
+    """`...` in a page's sample stands for omitted lines."""
+    for excerpt in sample.split("..."):
+        assert _wording(excerpt) in _wording(output), f"{excerpt}\nis not in:\n{output}"
