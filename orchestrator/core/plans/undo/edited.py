@@ -40,7 +40,9 @@ def copy_obstacle(restore: Plan, inventory: Inventory, failed: RecordsByHost | N
 def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     """Return the restore of the copy with the plain rollback's identity, checks and `undo` hook."""
     assert copy.applications is not None
-    volumes = plain.phase(PhaseName.VOLUMES) or make_phase(PhaseName.VOLUMES, ())
+    volumes = plain.phase(PhaseName.VOLUMES) or make_phase(
+        PhaseName.VOLUMES, (), note="no persistent volume will be reverted"
+    )
     phases = tuple(volumes if phase.name is PhaseName.VOLUMES else phase for phase in copy.phases)
     effects = tuple(effect.model_copy(update={"is_preventable": False}) for effect in copy.applications.effects)
     without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}

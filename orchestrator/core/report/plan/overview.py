@@ -77,8 +77,8 @@ _EDITED_ROLLBACK = (
     "the set-aside data will stay untouched"
 )
 _RAISED_ROLLBACK = (
-    "a copy of the data from before the restore will be restored with a raised revision, so that the containers keep "
-    "running; if it cannot be prepared, that data is moved back, and they restart"
+    "a copy of the data from before the restore will be restored with a raised revision, which every watch notices; "
+    "if it cannot be prepared, that data is moved back, and every container restarts"
 )
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
