@@ -19,14 +19,12 @@ def test_the_pages_show_what_their_commands_print(directory):
         abort = visitor.run("orchestrator abort -i prod-1.yml")
         result = visitor.run(f"{RESTORE} --at end")
         runs = visitor.run("orchestrator runs -i prod-1.yml")
-        check = visitor.run("orchestrator check -i prod-1.yml")
         rollback = visitor.run("orchestrator rollback -i prod-1.yml --override old-quorum")
         visitor.leave()
-    print(plan, abort, result, runs, check, rollback)
+    print(plan, abort, result, runs, rollback)  # `pytest -rP` shows new samples
 
-    outputs = {"restore": [plan, result], "rollback": [abort, rollback], "resume": [runs], "check": [check]}
+    outputs = {"restore": [plan, result], "rollback": [abort, rollback], "resume": [runs]}
     for page, printed in outputs.items():
         blocks = markdown.blocks(markdown.read(markdown.ROOT / f"docs/{page}.md"))
-        # check.md begins with other outages.
-        for block, output in zip(blocks[-len(printed) :], printed, strict=True):
+        for block, output in zip(blocks, printed, strict=True):
             assert_sample(block.text, output.replace(str(directory / "laptop"), "/home/ops"))

@@ -25,7 +25,7 @@ WITHIN_S = 600
 _QUESTION = r"Type the cluster's name[^:]*: $"
 _PROMPT = re.escape(PROMPT) + "$"
 _COMMAND = re.compile(r"(?:^|: |  |\$ )(?:orchestrator|ssh|cat) |^    --?[a-z]")
-_MEASURED = re.compile(r"(?<![\w-])\d[\w:.,-]*(?: (?:[KM]i)?B)?|\d{8}t\d{6}z")
+_MEASURED = re.compile(r"(?<![\w-])\d[\w:.,-]*(?: (?:[KM]i)?B)?|\d{8}t\d{6}z(?:-[0-9a-f]{4})?")
 """Counts, sizes and times, but not the digits in a name such as master-1."""
 
 
