@@ -163,6 +163,7 @@ def edit_masters(real: RealCluster) -> None:
     each(names, lambda name: edits.encrypt_secrets(real, name, key))
     real.wait(lambda: all(edits.is_encrypting(real, name) for name in names), "edited API servers")
     each(names, lambda name: edits.name_kubelet_certificate(real, name))
+    real.wait_healthy()  # An API server that has just started forbids everything.
     balancer.install(real)
     real.wait_healthy()
     real.kubectl("create", "secret", "generic", "vault", "--from-literal=word=sesame")
