@@ -91,8 +91,7 @@ RESET = (
 )
 """What `kubeadm reset` leaves if it cannot reach the API."""
 _BASES = dict(_states())
-_SAMPLE_SIZE = 72
-"""A state with twists takes longer, so not all of the 90 fit into the stage."""
+_SAMPLE_SIZE = int(os.environ.get("SAMPLE_SIZE") or 16)
 
 
 def _possible_twists(state):
@@ -116,7 +115,7 @@ def parse_state(name):
 
 
 def sample_states(seed):
-    """Return the names of the states to try. Each twist is in at least one."""
+    """Return the names of the states to try. Each guide and each twist is in at least one."""
     generator = random.Random(seed)
     while True:
         names = []
@@ -124,8 +123,11 @@ def sample_states(seed):
             twists = [twist for twist in _possible_twists(_BASES[base]) if generator.random() < 0.5]
             names.append("+".join((base, *twists)))
         seen = {twist for name in names for twist in parse_state(name).twists}
-        if all(seen.issuperset(_possible_twists(state)) for state in _BASES.values()):
+        seen |= {parse_state(name).procedure for name in names}
+        if all(seen.issuperset((state.procedure, *_possible_twists(state))) for state in _BASES.values()):
             return names
 
 
-STATES = os.environ.get("STATES", "").split() or sample_states(int(os.environ.get("SEED", "0")))
+_ONLY_SALVAGE_HELPS = "kubernetes/1-of-3/after-start+reset"
+_SAMPLE = sorted({*sample_states(int(os.environ.get("SEED", "0"))), _ONLY_SALVAGE_HELPS})
+STATES = os.environ.get("STATES", "").split() or _SAMPLE

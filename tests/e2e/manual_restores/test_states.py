@@ -1,5 +1,6 @@
 """From each unfinished manual restore, the printed commands reach a serving cluster with the newest data."""
 
+import os
 import shutil
 import subprocess
 import sys
@@ -7,6 +8,8 @@ import sys
 import pytest
 
 from tests.e2e.manual_restores.procedures import STATES
+from tests.e2e.manual_restores.recording import RECORDS
+from tests.e2e.manual_restores.trial import RECORD
 from tools.demo.hosts import LAPTOP_NAMESPACES
 
 
@@ -14,4 +17,6 @@ from tools.demo.hosts import LAPTOP_NAMESPACES
 def test_printed_commands_lead_to_a_serving_cluster(state, tmp_path):
     trial = [sys.executable, "-m", "tests.e2e.manual_restores.trial", state, tmp_path]
     assert subprocess.run([*LAPTOP_NAMESPACES, *trial], check=False, timeout=900).returncode == 0
+    if os.environ.get("RECORD"):
+        shutil.copy(next(tmp_path.glob(f"*/{RECORD}")), RECORDS / f"{state.replace('/', '.')}.json.gz")
     shutil.rmtree(tmp_path / "hosts")  # each member preallocates 128 MB

@@ -31,6 +31,7 @@ spec:
   containers:
   - name: balancer
 """
+RECORD = "first-check.json.gz"
 SETTLE_S = 6
 TLS = f"--cacert {CERTIFICATES}/ca.crt --cert {CERTIFICATES}/etcd/client.crt --key {CERTIFICATES}/etcd/client.key"
 
@@ -52,7 +53,8 @@ class Trial:
         await self._make_it_worse()
         await asyncio.sleep(SETTLE_S)
         self._shell(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml {self.options}")
-        result = self._check()
+        recorder = f"PYTHONPATH={laptop.PROJECT} {sys.executable} -m tests.e2e.manual_restores.recording {RECORD}"
+        result = self._check(recorder)
         # If all masters serve the snapshot as one cluster, the operator has done what they set out to do.
         is_restored = all(member["serves"] for member in result["state"]["members"]) and AFTER not in self._served()[0]
         is_restored = is_restored and BEFORE in self._served()[0] and "reset" not in self.state.twists
@@ -116,8 +118,8 @@ class Trial:
             await asyncio.gather(*(self.cluster.run(host, RESET) for host in self.masters[1:]))
             self.masters = self.masters[:1]  # these hosts have no kubeadm with which to join again
 
-    def _check(self):
-        result = json.loads(self._shell(f"orchestrator check -i demo.yml --json {self.options}", may_fail=True))
+    def _check(self, program="orchestrator"):
+        result = json.loads(self._shell(f"{program} check -i demo.yml --json {self.options}", may_fail=True))
         print(result["diagnosis"], result["choices"], flush=True)
         return result
 
