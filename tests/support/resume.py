@@ -36,7 +36,8 @@ class PassedTests:
             parent, _, base = name.rpartition("/")
             is_conftest = base == "conftest.py" and path.startswith(f"{parent}/")
             is_helper = f"{parent}/" == directory and not base.startswith("test_")
-            if is_conftest or is_helper or (name.startswith(directory) and not name.endswith((".py", ".md"))):
+            is_data = name.startswith(directory) and not name.endswith((".py", ".md"))
+            if is_conftest or is_helper or is_data:
                 files.add(name)
         for module in self._imports.modules & {name.removesuffix(".py").replace("/", ".") for name in files}:
             for imported in self._imports.find_upstream_modules(module):
