@@ -139,6 +139,8 @@ async def _recheck(cluster: Cluster, plan: Plan) -> list[Leader] | None:
     live, has_quorum = await _read_records(cluster, leaders, plan.cost.prefix, observation.facts_by_host.values())
     read_before = [leader for leader in leaders if leader.recorded is not None]
     if live is None:
-        return None if plan.had_quorum and read_before and not plan.is_optional_copy else []
+        was_readable = plan.had_quorum and bool(read_before)
+        # A plain rollback could replace an optional copy, and would not read the leaders either.
+        return None if was_readable and not plan.is_optional_copy else []
     # The plan has ignored a member that is behind the snapshot.
     return changed_since_plan(leaders if has_quorum else read_before, live)

@@ -31,6 +31,9 @@ from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_size, join_names, printable
 from orchestrator.errors import RefusedError, suggest_command
 
+_FIRST_WRITE = 2
+"""An empty etcd is at revision 1."""
+
 
 class NothingLeftError(RefusedError):
     """The run has left nothing for `finish` to delete."""
@@ -85,7 +88,7 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         plan for plan in (*since, *(past.plan for past in runs)) if plan.snapshot and plan.snapshot.kube_system_uid
     ]
     prefixes = {plan.cost.prefix.rstrip("/") for plan in known if plan.cost}
-    restored_revision = min((plan.snapshot.revision for plan in since if plan.snapshot), default=2)
+    restored_revision = min((plan.snapshot.revision for plan in since if plan.snapshot), default=_FIRST_WRITE)
     for master in target.masters:
         live = master.facts.member.live
         assert live is not None
@@ -93,8 +96,10 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         api = master.facts.api
         knows_prefix = prefixes <= {api.etcd_prefix.rstrip("/")} if known else api.is_installed
         # An etcd for events never has that namespace, so without a known UID only the revision shows an empty start.
-        is_missing = live.lacks_kube_system and knows_prefix and bool(known or live.revision < restored_revision)
-        if is_missing or (live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)):
+        expects_kube_system = bool(known) or live.revision < restored_revision
+        is_missing = live.lacks_kube_system and knows_prefix and expects_kube_system
+        is_other_cluster = live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)
+        if is_missing or is_other_cluster:
             state = "has no kube-system namespace" if is_missing else "serves another cluster"
             paths = _list_paths(target, list(target.leftovers))
             raise RefusedError(
