@@ -1,5 +1,6 @@
 # Each benchmark prints its results; docs/benchmarks.md has the current ones.
 # make bench-services  failed requests to Services: orchestrator, a manual restore, deleting the same pods (ROUNDS, VARIANTS)
+# make bench-disks     downtime of applications whose disks a restore moves back, against Kubernetes' own move
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)
 # make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script; dead masters (CASE=dead); MS adds a delay
 # make bench-wide      many workers behind a bastion, restored over a thin and a fast uplink (WORKERS, MS, MBIT_S)
@@ -15,3 +16,7 @@ bench-transfer: export LAB ?= bench
 bench-transfer: export LAB_SUBNET ?= 172.30.80
 $(BENCHES): $(VENV_READY)
 	@.venv/bin/python -m tools.bench.$(@:bench-%=%)
+
+.PHONY: bench-disks
+bench-disks: $(VENV_READY)
+	@DISKS=yes .venv/bin/python -m tests.e2e.real.disks.downtime

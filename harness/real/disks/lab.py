@@ -33,13 +33,11 @@ class DiskLab:
     Attributes:
         workers: The workers that have not left the cluster.
         move_downtimes_s: How long each application was down when Kubernetes last moved it.
-        attach_downtimes_s: The downtimes of all moves that attached a disk.
     """
 
     real: RealCluster
     workers: set[str] = field(default_factory=lambda: set(WORKERS))
     move_downtimes_s: dict[str, float] = field(default_factory=dict)
-    attach_downtimes_s: list[float] = field(default_factory=list)
 
     @property
     def cloud(self) -> Cloud:
@@ -78,24 +76,11 @@ class DiskLab:
         """Move or start each application on its target worker. As in a drain, the StatefulSets' templates stay."""
         since_s = now_s()
         running = self.pods().keys()
-        attached = {(disk, host) for disk, host, _ in self.cloud.attachments()}
         for worker in sorted(set(targets.values())):
             self._schedule({app for app in targets if targets[app] == worker}, worker)
         self.wait_settled(running | targets.keys())
         for app in running & targets.keys():
-            disk = DISK_OF[app]
             self.move_downtimes_s[app] = self.downtime_without_retry_s(app, since_s)
-            if disk.driver.attaches and (disk.handle, targets[app]) not in attached:
-                self.attach_downtimes_s.append(self.move_downtimes_s[app])
-
-    def usual_downtime_s(self, app: str) -> float:
-        """Return how long Kubernetes takes to move the application.
-
-        Its own last move is too short a measure if the target worker had its shared disk attached already.
-        """
-        if DISK_OF[app].driver == UNATTACHED:
-            return self.move_downtimes_s[app]
-        return max(self.move_downtimes_s[app], min(self.attach_downtimes_s, default=0.0))
 
     def _schedule(self, apps: set[str], worker: str) -> None:
         with self._cordoned(self.workers - {worker}):

@@ -110,14 +110,6 @@ class History:
         their_workers = set() if self.is_etcd_readable else {self.at_backup[app] for app in stopped}
         return Action.LOSE in self.actions or bool(their_workers & self.workers_that(Action.LEAVE))
 
-    def undisturbed_apps(self) -> set[str]:
-        """Return the lasting applications that do not have to wait for a host."""
-        if self.restart == "reboot":
-            return set()
-        down = self.workers_that(Action.LOSE, Action.REBOOT_WITHOUT_API)
-        apps = self.lasting_apps - self.apps_in(Action.DELETE_NODE)
-        return {app for app in apps if down.isdisjoint((self.at_backup[app], self.at_restore[app]))}
-
     def reverted_apps(self) -> set[str]:
         """Return the lasting applications that have moved, and whose PVC has changed. Their pods must not stay."""
         changed = {DISK_OF[app] for app in self.apps_in(Action.CHANGE_PVC)}

@@ -72,14 +72,12 @@ def test_a_seeded_history(lab, laptop, seed):
         trial.assert_only_unlisted_workers_are_unconfirmed(result)
     trial.assert_restored()
     trial.assert_steady()
-    slow_apps = trial.slow_apps()
     if history.running_workers <= history.listed_workers:
         assert not lab.double_writers(trial.started_s)
     if history.is_etcd_readable:
         trial.assert_workers_are_usable()
     if history.actions.isdisjoint((Action.DESTROY_ETCD, Action.LOSE, Action.DELETE_NODE)):
         trial.roll_back()
-    assert not slow_apps
     assert not lab.contested_disks()
 
 

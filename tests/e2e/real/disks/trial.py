@@ -18,7 +18,6 @@ from harness.real.scene import Scene
 from tests.e2e.real.addons.user import User
 from tests.e2e.real.disks.histories import Action, History, Step
 
-EXTRA_DOWNTIME_S = 15
 RUN_WITHIN_S = 600
 CHECK_FAILED = 20
 
@@ -222,14 +221,3 @@ class Trial:
 
     def _has_last_write(self):
         return self.last_write in self.lab.kubectl("get", "configmaps", "--output=name")
-
-    def slow_apps(self):
-        """Return the applications that the last run kept down for much longer than Kubernetes' own move."""
-        too_slow = []
-        for app in sorted(self.lab.move_downtimes_s.keys() & self.history.undisturbed_apps()):
-            usual_s = self.lab.usual_downtime_s(app)
-            actual_s = self.lab.downtime_without_retry_s(app, self.started_s)
-            print(f"{app} was down for {actual_s:.1f} s, and for {usual_s:.1f} s when Kubernetes moved it")
-            if actual_s > usual_s + EXTRA_DOWNTIME_S:
-                too_slow.append(app)
-        return too_slow
