@@ -21,7 +21,9 @@ def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, lapto
 
     refused = laptop.run("rollback", *scene.confirmed)
     assert (refused.code, "--override old-quorum" in refused.error) == (3, True), refused
-    scene.abandon_in("start", laptop, "rollback", *scene.confirmed, "--override", "old-quorum")
+    # A rollback through a copy would restore the quorum.
+    plainly = ("-i", scene.without_bump("services"), "--confirm", scene.real.machines.name)
+    scene.abandon_in("start", laptop, "rollback", *plainly, "--override", "old-quorum")
     other = Laptop(tmp_path / "other", None)
     (printed,) = [
         line.split("orchestrator ", 1)[1].split("  ")[0].split()
