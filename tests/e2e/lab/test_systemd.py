@@ -106,7 +106,10 @@ def test_debian_etcd_is_restored_through_power_cuts_and_rolled_back(
         assert set(cluster.active(master, "kube-scheduler", "kube-apiserver")) == {"active"}
     wait(lambda: all(cluster.is_ready(master) for master in MASTERS), "API server that is ready on every master")
 
-    rolled = laptop.run("rollback", "-i", cluster.inventory, "--confirm", "lab")
+    # Without a bump, the rollback moves the old data back, and with it the WAL on its own mount.
+    without_bump = tmp_path / "without-bump.yml"
+    without_bump.write_text(cluster.inventory.read_text().replace("policies:", "policies:\n  bump_revision: 'off'"))
+    rolled = laptop.run("rollback", "-i", without_bump, "--confirm", "lab")
     assert rolled.code == 0, rolled
     assert (lab.range(LATER), lab.hashkv(MASTERS[0].name).cluster_id) == (before, cluster_id)
     assert_wal_on_its_mount(cluster)
