@@ -89,15 +89,22 @@ def outage(real, laptop):
     outage.back_up()
     real.kubectl("create", "configmap", outage.wanted)
     yield outage
-    outage.on(MASTERS, "! flock -n /var/lib/etcd/member/snap/db true")
+    outage.on(MASTERS, "test -f /var/lib/etcd/member/snap/db && ! flock -n /var/lib/etcd/member/snap/db true")
     outage.on(MASTERS, "cd /root && rm -rf restored parked backup.db /var/lib/etcd/member.* /var/lib/etcd-*")
 
 
-def test_kubelet_runs_the_copy_of_the_manifest(outage):
+def test_kubelet_runs_either_the_manifest_or_its_copy(outage):
     outage.on(MASTERS, f"systemctl stop kubelet && {LEFTOVER} && {restore_into('/var/lib/etcd-first')}")
     outage.on(MASTERS, "systemctl start kubelet && sleep 30")
     outage.recover()
     assert all(command.startswith("ssh") for command in outage.commands)
+
+    # Kubelet chooses by chance. If it ran the edited manifest, the advice has moved the data to that directory.
+    data_back = "mv -T /var/lib/etcd-first/member /var/lib/etcd/member"
+    manifest_back = "sed -i s/etcd-first/etcd/ /root/parked/etcd.yaml"
+    way_back = f"{PARK} && {data_back} && {manifest_back} && {UNPARK} && {until_open('/var/lib/etcd')}"
+    outage.on(MASTERS, f"if grep -q etcd-first {MANIFESTS}/etcd.yaml; then {way_back}; fi")
+    outage.real.wait_healthy()
 
 
 def test_one_master_is_restored_and_the_others_are_reset(outage):
