@@ -141,9 +141,9 @@ e2e-kublr e2e-kubeadm: $(VENV_READY)
 		$(PYTEST) $(SLOWEST) tests/e2e/real/stories/test_$(@:e2e-%=%).py
 
 .PHONY: e2e-full full-other-linux full-loopback full-backup-years full-manual-restores full-lab full-newest
-.PHONY: full-addons full-disks full-kubeadm full-upgrade full-kublr full-external-etcd
-FULL_STAGES := full-lab full-newest full-kubeadm full-addons full-disks full-upgrade full-kublr full-external-etcd
-FULL_STAGES += full-loopback full-backup-years full-manual-restores full-other-linux
+.PHONY: full-addons full-disks full-kubeadm full-disasters full-upgrade full-kublr full-external-etcd
+FULL_STAGES := full-lab full-newest full-kubeadm full-disasters full-addons full-disks full-upgrade full-kublr
+FULL_STAGES += full-external-etcd full-loopback full-backup-years full-manual-restores full-other-linux
 STAGES := $(FULL_STAGES) dist
 e2e-full: $(VENV_READY)
 	@sh tests/e2e/prepare.sh full
@@ -195,8 +195,10 @@ full-external-etcd: $(VENV_READY)
 
 # test_round_trip.py runs in full-external-etcd instead.
 full-kubeadm: $(VENV_READY)
-	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/test_*.py tests/e2e/real/disasters \
-		--deselect tests/e2e/real/test_round_trip.py
+	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/test_*.py --deselect tests/e2e/real/test_round_trip.py
+
+full-disasters: $(VENV_READY)
+	LAYOUT=kubeadm ETCD=3.6.16 $(PYTEST) $(SLOWEST) tests/e2e/real/disasters
 
 # --- Soak runs ---
 

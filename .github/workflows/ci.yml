@@ -73,6 +73,7 @@ jobs:
           - full-lab
           - full-newest
           - full-kubeadm
+          - full-disasters
           - full-addons
           - full-disks
           - full-upgrade
