@@ -42,6 +42,7 @@ class Site:
         (server / "export").mkdir(parents=True)
         names = "".join(f"{host.address} {self.site.peer_name(host)}\n" for host in self.masters)
         for host in self.masters:
+            self._silence_timers(host)
             speed_up_standins(self.path(host, "/"))
             as_kubeadm(self.path(host, "/"))
             self.path(host, "/etc/hosts").write_text(f"127.0.0.1 localhost\n{names}")
@@ -58,6 +59,12 @@ class Site:
         self.run(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml")
         (self.cluster.laptop / "fleet.yml").write_text("format: 1\nclusters: [{inventories: [demo.yml]}]\n")
         self.schedule()
+
+    def _silence_timers(self, host):
+        """The events start the jobs. A job that ran in the middle of an event would change its verdict."""
+        systemctl = self.path(host, "/opt/demo/systemctl")
+        before, after = systemctl.read_text().split('timer.all("Timer", "OnCalendar")')
+        systemctl.write_text(f"{before}(){after}")
 
     def create_kubernetes(self):
         self.put(

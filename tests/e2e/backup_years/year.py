@@ -23,6 +23,8 @@ async def live_through(seed, directory, names):
     events = [event for event in EVENTS if not names or event.__name__ in names]
     replayed = set()
     for event in generator.sample(events, len(events)):
+        for scheduled in site.scheduled:
+            await site.start(scheduled, "wal")
         host = generator.choice(site.scheduled)
         print(f"{event.__name__}: {host.name}", flush=True)
         async for expected in event(site, host):
