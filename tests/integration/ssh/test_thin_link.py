@@ -16,6 +16,7 @@ from harness.sshd import Sshd
 from orchestrator.adapters.push_source import BytesSource, FileSource
 from orchestrator.adapters.ssh.connection import Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
+from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.scripts import Scripts
@@ -74,7 +75,9 @@ async def cluster(link: Link, directory: Path, workers: int, ping_s: float = 600
     ]
     for name in (f"w{number}" for number in range(workers)):
         files = (str(sshd.known_hosts), str(directory / name))  # equal endpoints would share a connection
-        hosts.append(host(sshd, name=name, role=Role.WORKER, jump="gate", known_hosts=files, state=directory / name))
+        worker = host(sshd, name=name, role=Role.WORKER, jump="gate", known_hosts=files, state=directory / name)
+        # The test for sudo is skipped for root, so the count would depend on who runs the tests.
+        hosts.append(worker.model_copy(update={"sudo": Sudo.NEVER}))
     timeouts = Timeouts(join_s=1, heartbeat_s=600, ping_s=ping_s)
     try:
         async with ConnectionPool(inventory(*hosts), TEXTS, None, timeouts=timeouts) as pool:
@@ -82,6 +85,7 @@ async def cluster(link: Link, directory: Path, workers: int, ping_s: float = 600
             await asyncio.gather(*(master.query(Command(("true",))) for _ in range(6)))
             # One shell may serve all those calls. The others' bytes would count as a worker's.
             await asyncio.gather(*master._shell.pool._starting)
+            await master.query(Command(("true",)))  # the surplus shells' last bytes have passed the link
             yield pool
     finally:
         proxy.close()
