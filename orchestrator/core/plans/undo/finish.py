@@ -12,6 +12,7 @@ from itertools import count
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import LiveMember
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Step
@@ -88,7 +89,8 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         plan for plan in (*since, *(past.plan for past in runs)) if plan.snapshot and plan.snapshot.kube_system_uid
     ]
     prefixes = {plan.cost.prefix.rstrip("/") for plan in known if plan.cost}
-    restored_revision = min((plan.snapshot.revision for plan in since if plan.snapshot), default=_FIRST_WRITE)
+    restored = (plan.snapshot.revision for plan in since if plan.snapshot)
+    least_revision = min(restored, default=_joined_revision(target.plan))
     for master in target.masters:
         live = master.facts.member.live
         assert live is not None
@@ -96,7 +98,7 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         api = master.facts.api
         knows_prefix = prefixes <= {api.etcd_prefix.rstrip("/")} if known else api.is_installed
         # An etcd for events never has that namespace, so without a known UID only the revision shows an empty start.
-        expects_kube_system = bool(known) or live.revision < restored_revision
+        expects_kube_system = bool(known) or live.revision < least_revision
         is_missing = live.lacks_kube_system and knows_prefix and expects_kube_system
         is_other_cluster = live.kube_system_uid and not any(_explains(plan, live, master) for plan in since)
         if is_missing or is_other_cluster:
@@ -111,6 +113,12 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         yield unchecked(
             Check.OTHER_CLUSTER, "", "whether etcd still serves that run's cluster", "look before you go on"
         )
+
+
+def _joined_revision(plan: Plan) -> int:
+    """Return the revision that the cluster had when a member joined it. Other runs know only that it was not empty."""
+    joins = (step.act for step in plan.steps_named(StepName.COMMIT_JOIN) if isinstance(step.act, Script))
+    return max([_FIRST_WRITE, *(int(str(join.values.get("revision", 0))) for join in joins)])
 
 
 def _explains(plan: Plan, live: LiveMember, master: Master) -> bool:

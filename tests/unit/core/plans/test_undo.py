@@ -369,6 +369,16 @@ def test_finish_goes_by_the_revision_of_an_etcd_that_may_never_have_had_kube_sys
         assert [finding.checked for finding in finish.check_same_cluster(target, ())] == [False]
 
 
+@pytest.mark.parametrize("writes_since", [-1, 0, 1])
+def test_finish_of_a_join_goes_by_the_revision_that_was_joined(writes_since) -> None:
+    join = interrupted_join(KUBEADM)
+    revision = join.facts_by_host["master-1"].member.revision + writes_since
+    target = finishable(kube_system_uid=None, lacks_kube_system=True, revision=revision)
+    target = replace(target, plan=join.plan.model_copy(update={"snapshot": None}))
+    with pytest.raises(RefusedError, match="no kube-system") if writes_since < 0 else nullcontext():
+        assert [finding.checked for finding in finish.check_same_cluster(target, ())] == [False]
+
+
 def test_finish_only_warns_of_an_unknown_cluster() -> None:
     (finding,) = finish.check_same_cluster(finishable(kube_system_uid=None), ())
     assert not finding.checked
