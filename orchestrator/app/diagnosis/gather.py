@@ -20,7 +20,7 @@ from orchestrator.app.sources.catalog import (
 )
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, outrun_backups
 from orchestrator.core.checks.preflight import check_all
-from orchestrator.core.cost.live_keys import key_page_query, newest_serving_member, read_key_page
+from orchestrator.core.cost.live_keys import KEYS_PER_PAGE, key_page_query, newest_serving_member, read_key_page
 from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
@@ -42,7 +42,7 @@ from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
 
-_MAX_UNLISTED_NODES = 500
+_USUAL_UNLISTED_NODES = 500
 
 ListStore = Callable[[], Awaitable[Mapping[str, StoredBackup]]]
 """Lists a further place with backups, by address. It is called only if the diagnosis may need one."""
@@ -247,10 +247,14 @@ async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> t
 
 async def _read_node_names(cluster: Cluster, observations: Observations, member: HostFacts) -> list[str] | None:
     prefix = f"{observations.etcd_prefix.rstrip('/')}/minions/".encode()
-    query = key_page_query(member, prefix, 0, limit=len(cluster.inventory.hosts) + _MAX_UNLISTED_NODES)
-    try:
-        page = read_key_page((await cluster.query(member.host, query)).stdout)
-    except ResponseError as error:
-        cluster.reporter.note(f"the inventory was not compared with the Nodes: {error}")
-        return None
+    # Other keys fill the rest of a page, so begin small. A whole page has twice the Nodes that Kubernetes supports.
+    for limit in (len(cluster.inventory.hosts) + _USUAL_UNLISTED_NODES, KEYS_PER_PAGE):
+        query = key_page_query(member, prefix, 0, limit=limit)
+        try:
+            page = read_key_page((await cluster.query(member.host, query)).stdout)
+        except ResponseError as error:
+            cluster.reporter.note(f"the inventory was not compared with the Nodes: {error}")
+            return None
+        if not (page.next_key and page.next_key.startswith(prefix)):
+            break
     return [key.removeprefix(prefix).decode(errors="replace") for key, _ in page.keys if key.startswith(prefix)]
