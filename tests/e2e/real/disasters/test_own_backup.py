@@ -49,6 +49,8 @@ def save_backups(scene: Scene, folder: Path) -> None:
 
 def rebuild_from_pki(scene: Scene, laptop: Laptop, backup: Path) -> None:
     real = scene.real
+    # An earlier test has followed the advice of `check` to keep a copy, in which `init` would find the Nodes.
+    real.machines.shell("master-1", "rm -rf /var/lib/etcd.before-reset")
     each(real.hosts.masters, lambda host: wipe(real, host))
     (laptop.home / ".ssh").mkdir(parents=True, exist_ok=True)
     shutil.copy(real.folder / "known_hosts", laptop.home / ".ssh")
