@@ -16,7 +16,7 @@ from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.trust import Trust
 from orchestrator.core.report.backups.monitoring import prometheus_metrics
 from tests.support import builders
-from tests.support.releases import RELEASES, written_by
+from tests.support.releases import RELEASES, age_order, written_by
 from tests.unit.core.backups.sample_schedule import (
     DIRECTORY,
     HOUR,
@@ -246,5 +246,6 @@ def test_renewal_has_the_installed_options(seed):
 @pytest.mark.parametrize("release", RELEASES)
 def test_each_releases_schedule_has_its_settings_read(release):
     settings = read_settings(json.loads(written_by(release, "host.json")))
-    assert (settings.period_s, settings.keep, settings.master_count) == (6 * HOUR, 28, 1)
+    masters = 2 if age_order(release) >= [0, 12] else 1  # before format 5, the first master's files show only itself
+    assert (settings.period_s, settings.keep, settings.master_count) == (6 * HOUR, 28, masters)
     assert settings.directory.startswith("/")
