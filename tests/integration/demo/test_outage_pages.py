@@ -22,7 +22,7 @@ def test_the_pages_show_what_their_commands_print(directory):
         rollback = visitor.run("orchestrator rollback -i prod-1.yml --override old-quorum")
         visitor.leave()
     print(plan, abort, result, runs, rollback)  # `pytest -rP` shows new samples
-    assert "stay down" not in " ".join(rollback.split()), "the copy forms a new quorum"
+    assert "stay down" in " ".join(rollback.split()), "if the copy fails, the old data is moved back without a prompt"
 
     outputs = {"restore": [plan, result], "rollback": [abort, rollback], "resume": [runs]}
     for page, printed in outputs.items():

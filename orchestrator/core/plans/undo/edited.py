@@ -48,8 +48,7 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
     writes, lower_revision, *_ = plain.lost
     lost = (writes,) if copy.bump else (writes, lower_revision)
-    # The copy forms a new quorum, whatever the old members were like.
-    findings = tuple(finding for finding in plain.findings if finding.name != Check.OLD_QUORUM)
+    findings = plain.findings
     if copy.bump:  # every kubelet relists, even an unlisted one
         findings = tuple(finding for finding in findings if finding.name != Check.OTHER_NODES)
     protection = None
