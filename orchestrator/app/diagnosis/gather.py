@@ -247,7 +247,7 @@ async def find_unlisted_nodes(cluster: Cluster, observations: Observations) -> t
 
 async def _read_node_names(cluster: Cluster, observations: Observations, member: HostFacts) -> list[str] | None:
     prefix = f"{observations.etcd_prefix.rstrip('/')}/minions/".encode()
-    # Other keys fill the rest of a page, so begin small. A whole page has twice the Nodes that Kubernetes supports.
+    # The query also returns the keys after the Nodes, so ask for few at first. Kubernetes supports 5,000 Nodes.
     for limit in (len(cluster.inventory.hosts) + _USUAL_UNLISTED_NODES, KEYS_PER_PAGE):
         query = key_page_query(member, prefix, 0, limit=limit)
         try:

@@ -116,7 +116,7 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
 
 
 def _joined_revision(plan: Plan) -> int:
-    """Return the revision that the cluster had when a member joined it. Other runs know only that it was not empty."""
+    """Return the cluster's revision when the join was planned; for another run, that of etcd's first write."""
     joins = (step.act for step in plan.steps_named(StepName.COMMIT_JOIN) if isinstance(step.act, Script))
     return max([_FIRST_WRITE, *(int(str(join.values.get("revision", 0))) for join in joins)])
 
