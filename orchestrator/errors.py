@@ -8,6 +8,7 @@ OrchestratorError                      1   failed, nothing changed on any host
 ├── LockedError                       11   another run has locked the cluster, or a newer attempt took over this run
 ├── LoginError                        12   login or sudo refused
 ├── UnverifiedError                   20   applied, but the result could not be verified
+├── AwaitsOperatorError               21   the data is right, but something waits for the operator
 ├── UsageError                        64   invalid options or inventory, or a missing file
 └── InterruptedRunError    129, 130, 143   a signal interrupted the command
 """
@@ -155,6 +156,12 @@ class UnverifiedError(OrchestratorError):
     """The restore was applied, but it could not be verified that every etcd member has the snapshot's data."""
 
     exit_code = 20
+
+
+class AwaitsOperatorError(OrchestratorError):
+    """The run is complete and its data is right, but something stays down until the operator acts."""
+
+    exit_code = 21
 
 
 class UsageError(OrchestratorError):

@@ -69,6 +69,8 @@ def read_choices(context: Any) -> Choices:
     for name, value in context.params.items():
         if value is None or context.get_parameter_source(name).name != "COMMANDLINE":
             continue
+        if name == "protect":  # the operator must choose the less safe way each time
+            continue
         parameter = parameters[name]
         texts = tuple(map(str, value if isinstance(value, list | tuple) else [value]))
         if parameter.param_type_name == "option":

@@ -15,12 +15,12 @@ _OUTPUT = ("--steps", "--summary", "--json", "--verbose", "--quiet")
 _RESTORE_GROUPS = {
     "Data to restore": ("--identity", "--at", "--wal", "--salvage", "--from", "--with-settings"),
     "Lost hosts": ("--without", "--destroyed", "--gone", "--with-secrets"),
-    "Checks": ("--override", "--take-over", "--volumes-done", "--require-healthy"),
+    "Checks": ("--override", "--take-over", "--protect", "--volumes-done", "--require-healthy"),
     "Output": ("--diff", "--runbook", "--detailed-exitcode", *_OUTPUT),
 }
 _GROUPS: dict[str, dict[str, tuple[str, ...]]] = {
-    "restore": {_COMMON: ("--inventory", "--snapshot", "--protect", "--dry-run", "--confirm"), **_RESTORE_GROUPS},
-    "plan": {_COMMON: ("--inventory", "--snapshot", "--protect", "--diff", "--out"), **_RESTORE_GROUPS},
+    "restore": {_COMMON: ("--inventory", "--snapshot", "--dry-run", "--confirm"), **_RESTORE_GROUPS},
+    "plan": {_COMMON: ("--inventory", "--snapshot", "--diff", "--out"), **_RESTORE_GROUPS},
     "resume": {
         _COMMON: ("--inventory", "--confirm", "--volumes-done"),
         "Unreachable or lost hosts": ("--late", "--without", "--destroyed"),

@@ -188,6 +188,15 @@ Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the pla
 RequireHealthy = Annotated[
     bool, typer.Option("--require-healthy", help="Fail the check unless the cluster is healthy.")
 ]
+Protect = Annotated[
+    bool,
+    typer.Option(
+        "--protect/--no-protect",
+        show_default=False,
+        help="With --no-protect, Jobs and CronJobs may repeat their work, and a database whose primary is unknown is "
+        "not fenced.",
+    ),
+]
 RequireApplications = Annotated[
     bool, typer.Option("--require-healthy", help="Exit with 20 if the workloads are not ready afterwards.")
 ]

@@ -21,14 +21,6 @@ Salvage = Annotated[
         "--salvage", help="Restore from the newest etcd data that survives on the masters; no snapshot is needed."
     ),
 ]
-Protect = Annotated[
-    bool,
-    typer.Option(
-        "--protect",
-        help="Do not rerun finished Jobs, keep the PVs added since the snapshot, and fence a database whose primary "
-        "is unknown.",
-    ),
-]
 WithSecrets = Annotated[
     bool,
     typer.Option(
@@ -97,7 +89,7 @@ def plan(
     only: options.SalvageFrom = None,
     with_secrets: WithSecrets = False,
     with_settings: WithSettings = False,
-    protect: Protect = False,
+    protect: options.Protect = True,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
@@ -138,6 +130,7 @@ def plan(
     from orchestrator.app.salvage.request import narrow_source
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
+    from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose
 
     overrides = frozenset(override or ())
     typed = (
@@ -153,7 +146,7 @@ def plan(
         take_over=take_over,
         lists_objects=diff,
         protects=protect,
-        is_for_runbook=bool(runbook),
+        purpose=Purpose.RUNBOOK if runbook else RUN_AT_ONCE,
     )
     request = use_cases.PreviewRequest(wanted, out, runbook)
     session = Session(
@@ -179,7 +172,7 @@ def restore(
     only: options.SalvageFrom = None,
     with_secrets: WithSecrets = False,
     with_settings: WithSettings = False,
-    protect: Protect = False,
+    protect: options.Protect = True,
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,

@@ -81,6 +81,7 @@ def rollback(
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
     volumes_done: options.VolumesDone = False,
+    protect: options.Protect = True,
     require_healthy: options.RequireApplications = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -97,7 +98,7 @@ def rollback(
     from orchestrator.app.stored_runs.undo import UndoRequest
 
     run_options = RunOptions(volumes_done, require_healthy=require_healthy)
-    request = UndoRequest("rollback", run, frozenset(override or ()), run_options, dry_run)
+    request = UndoRequest("rollback", run, frozenset(override or ()), run_options, dry_run, protect)
     session = Session(
         inventory,
         host_timeout=host_timeout,

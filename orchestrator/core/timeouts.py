@@ -56,6 +56,9 @@ DOWN_QUERY_S = 10.0
 ADVICE_S = 15.0
 """How long planning waits to diagnose an outage, and to find what `--at end` would save. Each takes a few seconds."""
 
+LIVE_OBJECTS_S = 300.0
+"""How long a restore reads the live objects while the API is down, to protect PVs, Jobs, CronJobs and databases."""
+
 DIAGNOSIS_S = 45.0
 """How long `status` and `join` wait for the diagnosis. It also tries API servers and ports that may never respond."""
 

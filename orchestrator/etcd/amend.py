@@ -14,12 +14,11 @@ in two ways:
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import chain
 
 from orchestrator.etcd import bbolt, keyspace
-from orchestrator.etcd.bbolt_writer import DatabaseWriter, Pair
+from orchestrator.etcd.bbolt_writer import DatabaseWriter
 from orchestrator.etcd.history import KeyVersion, decode_version, revision_key
 from orchestrator.etcd.snapshot import ParsedSnapshot, read_facts
 
@@ -71,13 +70,6 @@ class Amendment:
             leaves.append(len(offsets))
         keys = keyspace.extend_keyspace(self.base.keys, body, offsets, leaves, self.superseded)
         return ParsedSnapshot(read_facts(database, keys), database, keys)
-
-    def rewritten_buckets(self) -> dict[bytes, Iterable[Pair]]:
-        """Return every bucket's entries, from which 0.6.0 wrote a whole new file. It never had a bump."""
-        database = self.base.database
-        buckets: dict[bytes, Iterable[Pair]] = {name: database.entries(name) for name in database.buckets}
-        buckets[keyspace.BUCKET] = chain(buckets[keyspace.BUCKET], self.entries)
-        return buckets
 
 
 def amend(base: ParsedSnapshot, values: Mapping[bytes, bytes | None], bump: int = 0) -> Amendment:

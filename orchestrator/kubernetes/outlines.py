@@ -55,9 +55,13 @@ MACHINE_CLUSTERS = "clusters.cluster.x-k8s.io"
 MACHINE_KINDS = {NODE_CLAIMS: "NodeClaim", MACHINES: "Machine", MACHINE_CLUSTERS: "MachineCluster"}
 OTHER_KINDS = {
     **MACHINE_KINDS,
+    "clusterrolebindings": "ClusterRoleBinding",
+    "clusterroles": "ClusterRole",
     "csidrivers": "CSIDriver",
     "endpointslices": "EndpointSlice",
     "leases": "Lease",
+    "rolebindings": "RoleBinding",
+    "roles": "Role",
     "clusters.postgresql.cnpg.io": "PostgresCluster",
     "mariadbs.k8s.mariadb.com": "MariaDB",
     "replicas.longhorn.io": "LonghornReplica",
@@ -68,6 +72,7 @@ VIEWS = {
     "AttachmentMetadata": "VolumeAttachment",
     "ClaimConditions": "PersistentVolumeClaim",
     "ConfigMapMetadata": "ConfigMap",
+    "CronJobRuns": "CronJob",
     "CronJobUses": "CronJob",
     "DaemonSetUses": "DaemonSet",
     "DeploymentUses": "Deployment",
@@ -168,7 +173,7 @@ _MESSAGES = {
     "DaemonSetSpec": "2 template Template",
     "DaemonSetStatus": "4 numberReady int32",
     "Job": "1 metadata Meta, 2 spec JobSpec, 3 status JobStatus",
-    "JobSpec": "2 completions int32, 10 suspend bool",
+    "JobSpec": "2 completions int32, 8 ttlSecondsAfterFinished int32, 10 suspend bool",
     "JobStatus": "1 conditions []JobCondition, 2 startTime Time, 3 completionTime Time, 5 succeeded int32, "
     "6 failed int32, 7 completedIndexes string, 10 failedIndexes string",
     "JobCondition": "1 type string, 2 status string, 3 lastProbeTime Time, 4 lastTransitionTime Time, "
@@ -177,6 +182,17 @@ _MESSAGES = {
     "CronJob": "1 metadata Meta, 2 spec CronJobSpec, 3 status CronJobStatus",
     "CronJobSpec": "1 schedule string, 2 startingDeadlineSeconds int64, 4 suspend bool, 8 timeZone string",
     "CronJobStatus": "1 active []Reference, 4 lastScheduleTime Time",
+    "CronJobRuns": "2 spec RunsSpec",
+    "RunsSpec": "5 jobTemplate RunTemplate, 6 successfulJobsHistoryLimit int32, 7 failedJobsHistoryLimit int32",
+    "RunTemplate": "2 spec RunSpec",
+    "RunSpec": "6 template RunPod, 8 ttlSecondsAfterFinished int32",
+    "RunPod": "2 spec RunPodSpec",
+    "RunPodSpec": "8 serviceAccountName string",
+    **dict.fromkeys(("Role", "ClusterRole"), "2 rules []PolicyRule"),
+    "PolicyRule": "1 verbs []string, 2 apiGroups []string, 3 resources []string",
+    **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), "2 subjects []Subject, 3 roleRef RoleRef"),
+    "Subject": "1 kind string, 3 name string, 4 namespace string",
+    "RoleRef": "2 kind string, 3 name string",
     "MutatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
     "ValidatingWebhookConfiguration": "1 metadata Meta, 2 webhooks []Webhook",
     "Webhook": "1 name string, 2 clientConfig WebhookClient, 4 failurePolicy string",
@@ -312,15 +328,6 @@ _ANY_KIND = {
     "RawOwner": "4 uid bytes",
 }
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES | _ANY_KIND)
-_MESSAGES_OF_0_6 = {
-    "Owner": "1 kind string, 3 name string, 4 uid string, 6 controller bool",
-    "NodeSpec": "1 podCIDR string, 7 podCIDRs []string",
-    "JobSpec": "10 suspend bool",
-    "JobStatus": "1 conditions []Condition, 5 succeeded int32",
-    "CronJobStatus": "4 lastScheduleTime Time",
-}
-"""A patched object has the known fields before the others. So a write gives the bytes that its plan expects only with
-the outlines of the release that introduced it. These are the messages that have grown since 0.6.0."""
 
 
 def read_outline(kind: str, value: bytes, *, checks_text: bool = False) -> Outline:
@@ -341,10 +348,10 @@ def read_any_kind(value: bytes) -> Outline:
     return _read_envelope("AnyKind", value, _CLASSES)
 
 
-def patch_object(kind: str, value: bytes, patch: Patch, *, as_of_0_6: bool = False) -> bytes:
+def patch_object(kind: str, value: bytes, patch: Patch) -> bytes:
     """Return a stored value with other fields of its outline. CBOR is returned as JSON. Raises ObjectError."""
     if value.startswith(PROTOBUF_PREFIX):
-        envelope = _read_envelope(kind, value, _classes_of_0_6() if as_of_0_6 else _CLASSES)
+        envelope = _read_envelope(kind, value, _CLASSES)
         _merge_into_outline(envelope.raw, patch)
         return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
     return json.dumps(_merge_documents(read_document(value), patch)).encode()
@@ -424,11 +431,6 @@ def true_conditions(outline: Outline) -> set[str]:
 @cache
 def _checking_classes() -> Mapping[str, Any]:
     return message_classes(_MESSAGES | _ENVELOPES, checks_text=True)
-
-
-@cache
-def _classes_of_0_6() -> Mapping[str, Any]:
-    return message_classes(_MESSAGES | _MESSAGES_OF_0_6 | _ENVELOPES)
 
 
 def _read_envelope(kind: str, value: bytes, classes: Mapping[str, Any]) -> Outline:

@@ -23,7 +23,9 @@ SCHEDULER = "orchestrator-parked"
 
 def parked_pod(value: bytes, node: str) -> bytes:
     """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later."""
-    parked = parked_pod_without_gates(value, node)
+    spec = {"nodeName": None, "schedulerName": SCHEDULER}
+    status = {"phase": "Pending", "nominatedNodeName": node or None}
+    parked = patch_object("Pod", without_kubelet_report(value), {"spec": spec, "status": status})
     if conditions := _gate_conditions(value):
         return patch_object("PodGates", parked, {"status": {"conditions": conditions}})
     return parked
@@ -36,23 +38,6 @@ def _gate_conditions(value: bytes) -> list[Patch]:
         gates = {gate.conditionType for gate in pod.spec.readinessGates}
         return [as_document(condition) for condition in pod.status.conditions if condition.type in gates]
     return []
-
-
-def parked_pod_without_gates(value: bytes, node: str) -> bytes:
-    """Return the bytes that a plan of formats 10 to 13 expects."""
-    spec = {"nodeName": None, "schedulerName": SCHEDULER}
-    status = {"phase": "Pending", "nominatedNodeName": node or None}
-    return patch_object("Pod", without_kubelet_report(value), {"spec": spec, "status": status})
-
-
-def parked_pod_without_status(value: bytes, node: str) -> bytes:
-    """Return the bytes that a plan before format 10 expects."""
-    # The QoS class is immutable. Without it, the API server would refuse every status that kubelet sends.
-    status = {"phase": "Pending", "qosClass": read_outline("Pod", value).status.qosClass or None}
-    if node:
-        status["nominatedNodeName"] = node
-    unbound = patch_object("Pod", value, {"spec": {"nodeName": None, "schedulerName": SCHEDULER}, "status": None})
-    return patch_object("Pod", unbound, {"status": status})
 
 
 def is_parked(pod: Outline) -> bool:

@@ -27,6 +27,7 @@ from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive
+from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.old_settings import check_mirror_pods, check_same_place
 from orchestrator.core.checks.settings import check_kubelet_versions
@@ -52,7 +53,7 @@ ManifestTexts = dict[str, dict[str, str]]
 @dataclass(frozen=True, kw_only=True)
 class OldSettingsRequest(PlanRequest):
     def __post_init__(self) -> None:
-        if self.is_for_runbook:
+        if Purpose.RUNBOOK in self.purpose:
             raise UsageError(
                 "--runbook does not work with --with-settings: a runbook omits manifests, which may contain secrets"
             )

@@ -13,6 +13,7 @@ from orchestrator.app.session.checking import PreflightResult
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import describe_blockers
+from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.model.plan import Phase
 from orchestrator.core.model.rebuild import Move, Rebuild, after_move
@@ -27,7 +28,7 @@ class RebuildRequest(PlanRequest):
         if isinstance(self.snapshot, SalvageRequest):
             raise UsageError("--with-secrets does not work with --salvage: run `put-back` first, then salvage")
         # The runbook's files are not encrypted, and the cluster's keys must not be stored with them.
-        if self.is_for_runbook:
+        if Purpose.RUNBOOK in self.purpose:
             raise UsageError("--runbook does not work with --with-secrets: run `put-back` first, and plan without it")
 
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:

@@ -15,12 +15,13 @@ from orchestrator.app.restore.source import load_source
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.session.confirm import confirm_plan, is_confirmed, preview_plan
 from orchestrator.app.session.session import Session
+from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import restore_choices
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_variant
+from orchestrator.errors import NextStep, suggest_command, suggest_variant
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,10 +32,14 @@ class PreviewRequest:
     out: Path | None = None
     runbook: Path | None = None
 
+    @property
+    def purpose(self) -> Purpose:
+        return self.plan.purpose | Purpose.SAVED if self.out else self.plan.purpose
+
 
 async def preview_restore(request: PreviewRequest, session: Session) -> PlanPreview:
     source = await load_source(request.plan.snapshot, session)
-    planned = await make_plan(replace(request.plan, is_saved=request.out is not None), source, session)
+    planned = await make_plan(replace(request.plan, purpose=request.purpose), source, session)
     preview = await _with_advice(planned, session)
     if request.out:
         write_plan(preview.plan, request.out)
@@ -64,15 +69,10 @@ def _with_commands(preview: PlanPreview, session: Session, saved: Path | None = 
 
 
 def _suggest_saving(command: str, plan: Plan, out: str = "") -> NextStep | None:
-    """Return the same restore with `--at end` and `--protect`, as far as they would help."""
-    better: dict[str, Change] = {}
-    if plan.loses_savable_writes:
-        better["at"] = "end"
-    if plan.applications and plan.applications.needs_protection:
-        better["protect"] = True
-    if not better:
+    """Return the same restore with `--at end`, if that would help."""
+    if not plan.loses_savable_writes:
         return None
-    return suggest_variant(command, **restore_choices(plan)).with_options(**better, out=out)
+    return suggest_variant(command, **restore_choices(plan)).with_options(at="end", out=out)
 
 
 async def confirm_restore(session: Session, plan: Plan, rows: Sequence[ResourceCost] | None = None) -> None:
@@ -89,8 +89,8 @@ class RestoreRequest:
 async def restore(request: RestoreRequest, session: Session) -> CompletedRun | PlanPreview:
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
-    may_ask = sys.stdin.isatty() and not (session.confirm or request.dry_run)
-    planned = await make_plan(replace(request.plan, may_ask=may_ask), source, session)
+    will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
+    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session)
     rows = planned.preview.rows if planned.preview.lists_objects else None
     attempt = Attempt(
         request.options, planned.file, extension=planned.checked.prepared.extension, carried=planned.carried

@@ -11,6 +11,7 @@ from orchestrator.app.restore.applications import forecast_restore
 from orchestrator.app.restore.checks import CheckedRestore, check_restore
 from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy, kept_keys, without_kept
 from orchestrator.app.restore.leaders import forecast_leaders, refuse_endangered
+from orchestrator.app.restore.live_state import has_work_or_data
 from orchestrator.app.restore.relay_links import discover_links_and_pods
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs.snapshot_copy import SentSnapshot, write_copy
@@ -26,6 +27,8 @@ from orchestrator.app.session.session import Session
 from orchestrator.core import timeouts
 from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
+from orchestrator.core.applications.later_work import with_later_work
+from orchestrator.core.applications.scope import NO_EDITS, CopyScope, copy_scope
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.checks.snapshot import check_other_machines
@@ -96,31 +99,36 @@ class RestoreForecast:
     workloads: HostWorkloads
     costing: DetailedCost
     bump_by: int
+    scope: CopyScope
     effects: ApplicationForecast
 
 
-async def forecast_checked(
-    checked: CheckedRestore, session: Session, earlier: RestoreForecast | None = None
-) -> RestoreForecast:
-    """Predict what the restore does. The hosts and the live keys are not read again after an ``earlier`` forecast."""
+async def forecast_checked(checked: CheckedRestore, session: Session) -> RestoreForecast:
+    """Predict what the restore does."""
     cluster = await session.cluster()
     request = checked.prepared.request
-    if earlier:
-        relay = earlier.relay
-        workloads = earlier.workloads
-        costing = earlier.costing
-    else:
-        (relay, workloads), costing = await asyncio.gather(
-            discover_links_and_pods(cluster, checked.masters, checked.scan.contents.volumes),
-            _compute_cost(request, checked, session),
-        )
+    began_s = cluster.clock.monotonic()
+    (relay, workloads), costing = await asyncio.gather(
+        discover_links_and_pods(cluster, checked.masters, checked.scan.contents.volumes),
+        _compute_cost(request, checked, session),
+    )
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
     bump_by = bump_amount(cluster.inventory, facts_by_host, method, checked.scan.facts)
-    parks = can_park(cluster.inventory, facts_by_host, bump_by) and not request.is_for_runbook
-    effects = await forecast_restore(cluster, checked, costing, workloads, protects=request.protects, can_park=parks)
-    effects = await forecast_leaders(cluster, checked, costing, workloads.pods, effects)
-    return RestoreForecast(relay, workloads, costing, bump_by, effects)
+    parks = can_park(cluster.inventory, facts_by_host, bump_by)
+    scope = copy_scope(request.purpose, protects=request.protects, can_park=parks)
+    effects = await forecast_restore(cluster, checked, costing, workloads, scope, began_s)
+    effects = await forecast_leaders(cluster, checked, costing, workloads.pods, effects, scope)
+    return RestoreForecast(relay, workloads, costing, bump_by, scope, effects)
+
+
+async def forecast_without_edits(
+    checked: CheckedRestore, forecast: RestoreForecast, cluster: Cluster
+) -> ApplicationForecast:
+    """Predict what the unedited snapshot would do. The hosts' pods and the live keys are not read again."""
+    costing = forecast.costing
+    effects = await forecast_restore(cluster, checked, costing, forecast.workloads, NO_EDITS, cluster.clock.monotonic())
+    return await forecast_leaders(cluster, checked, costing, forecast.workloads.pods, effects, NO_EDITS)
 
 
 async def plan_forecast(
@@ -132,16 +140,17 @@ async def plan_forecast(
     effects = forecast.effects
     volumes = (*checked.scan.contents.volumes, *effects.newer_volumes)
     pods = PodListing(forecast.workloads.pods, effects.known_by_node, volumes, effects.sidecars)
-    if effects.parking and not request.is_for_runbook:
+    if effects.parking and forecast.scope.late_writes:
         parking = complete_parking(effects.parking, cluster.inventory, facts_by_host, pods)
         parking = with_later_nodes(parking, effects.placement, checked.scan.facts.revision)
+        parking = with_later_work(parking, effects, forecast.scope, checked.scan.facts.revision)
         disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
     writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
     findings = (*findings, *_unlisted_nodes(cluster, checked, effects.live))
-    kept = kept_keys(writes, effects.placement, checked.scan.outlines)
+    kept = kept_keys((*writes, *effects.deferred), effects.placement, checked.scan.outlines)
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
     inputs = _PlanInputs(sent, bump, forecast.relay, pods, cost, effects, findings)
@@ -186,10 +195,12 @@ async def _compute_cost(request: PlanRequest, checked: CheckedRestore, session: 
     scan = checked.scan
     work = compute_cost(cluster, scan, checked.masters, every_name=request.lists_objects, replay=checked.source.replay)
     is_down = not any(facts.member.has_quorum for facts in checked.masters.values())
-    if request.lists_objects or request.protects:
+    if request.lists_objects:
         timeout_s = timeouts.COPY_S
-    elif session.confirm and is_down:  # the operator has decided, and the outage continues
+    elif is_down and session.confirm and not has_work_or_data(scan.outlines):  # the outage continues meanwhile
         timeout_s = timeouts.ADVICE_S
+    elif is_down:
+        timeout_s = min(timeouts.reading_s(scan.facts.size_bytes), timeouts.LIVE_OBJECTS_S)
     else:
         timeout_s = timeouts.reading_s(scan.facts.size_bytes)
     costing = await optional(work, timeout_s)
@@ -258,7 +269,6 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, 
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,
         protection=_protection(checked, work.forecast),
-        default_writes=() if request.protects else work.forecast.writes,
         placement=work.forecast.placement,
         parking=work.pods.parking,
         volumes=sent.contents.volumes,
@@ -279,7 +289,11 @@ def _lost_data(checked: CheckedRestore, work: _PlanInputs) -> tuple[str, ...]:
     return (*writes, *describe_tenant_loss(work.sent.contents.tenants))
 
 
-def _protection(checked: CheckedRestore, forecast: ApplicationForecast) -> Protection | None:
-    if not checked.prepared.request.protects:
-        return None
-    return Protection(base_sha256=checked.scan.facts.sha256, writes=forecast.writes, gaps=forecast.gaps)
+def _protection(checked: CheckedRestore, forecast: ApplicationForecast) -> Protection:
+    return Protection(
+        base_sha256=checked.scan.facts.sha256,
+        writes=forecast.writes,
+        deferred=forecast.deferred,
+        gaps=forecast.gaps,
+        is_reduced=not checked.prepared.request.protects,
+    )

@@ -21,11 +21,13 @@ from orchestrator.app.session.refusals import describe_blockers, suggest_past_bl
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.archives import NoArchiveError, find_archive
+from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.hosts.bare import is_bare
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.applications import RestoredObjects
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, StrategyName
 from orchestrator.core.model.rebuild import Move, Rebuild
@@ -46,10 +48,8 @@ class PlanRequest:
         tool: A local etcdutl binary to upload.
         take_over: The id of an unfinished run that this restore replaces.
         lists_objects: Whether to list every object that the restore deletes, reverts or recreates.
-        protects: Whether to add the writes that prevent irreversible effects.
-        may_ask: Whether the operator can be asked about fencing a database.
-        is_for_runbook: Whether a person will run the steps. Nothing would then release a parked pod.
-        is_saved: Whether `apply` will run the plan, and must then repeat its copy of the snapshot.
+        protects: False with `--no-protect`.
+        will_prompt: Whether the operator will be asked to confirm the plan.
     """
 
     snapshot: SnapshotRequest | SalvageRequest
@@ -58,10 +58,9 @@ class PlanRequest:
     tool: Path | None = None
     take_over: str = ""
     lists_objects: bool = False
-    protects: bool = False
-    may_ask: bool = False
-    is_for_runbook: bool = False
-    is_saved: bool = False
+    protects: bool = True
+    will_prompt: bool = False
+    purpose: Purpose = RUN_AT_ONCE
 
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:
         return PreparedRestore(self, source, await scan_snapshot(cluster, source.path, self.overrides))
@@ -102,9 +101,10 @@ class PreparedRestore:
         """Which other machines replace the snapshot's masters."""
         return None
 
-    def may_edit(self, cluster: Cluster) -> bool:
-        """Return whether the copy gets the edits that need no decision."""
-        return cluster.inventory.policies.pods.park
+    @property
+    def rolled_back(self) -> RestoredObjects | None:
+        """If the snapshot is the data from before a restore, what that restore has restored."""
+        return None
 
     def default_strategy(self, cluster: Cluster) -> str:
         """Return the strategy to use unless the operator chooses one. If it is empty, the distribution's is used."""

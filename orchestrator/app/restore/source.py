@@ -53,4 +53,6 @@ async def load_source(request: SnapshotRequest | SalvageRequest, session: Sessio
     snapshot = await load_snapshot(SnapshotRequest(LocalLocation(result.path)), session)
     if request.directory:
         snapshot = replace(snapshot, salvaged_from=f"{request.only_host}:{request.directory}")
+    elif not request.only_host:
+        snapshot = replace(snapshot, has_last_writes=result.loss.entries == 0)
     return replace(snapshot, salvage_losses=result.losses([host.name for host in cluster.inventory.left_out]))

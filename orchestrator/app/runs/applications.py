@@ -12,6 +12,7 @@ from urllib.parse import quote
 from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
+from orchestrator.app.runs.waiting import find_blind_nodes, find_released
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
@@ -29,6 +30,7 @@ from orchestrator.core.health.statuses import (
     read_warning,
     read_workload,
 )
+from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases
 from orchestrator.core.health.workloads import (
     Hosts,
     PodOutlook,
@@ -42,6 +44,7 @@ from orchestrator.core.health.workloads import (
     unlisted_workloads,
     unstarted_namespaces,
 )
+from orchestrator.core.report.plan.applications import later_write_lines
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import MAX_LISTED, format_duration
@@ -63,18 +66,20 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
     """
     if not run.served or not run.served.fully_queried:
         reason = "workloads and webhooks: no API server could be queried"
-        unchecked = ApplicationHealth(
-            unchecked=(reason, *disks.unchecked), disks=tuple(disks.open), later_writes=tuple(disks.written)
-        )
-        return unchecked if ready_workloads(run.plan) or disks.written else None
+        if not (ready_workloads(run.plan) or disks.written or disks.work.writes or disks.work.gaps):
+            return None
+        return _with_later_writes(ApplicationHealth(unchecked=(reason,)), disks)
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
     cluster.reporter.phase(_LABEL, title, ())
     cluster.reporter.step(_LABEL, _LABEL, "waiting", "reading the pods")
     wait = _Wait(cluster, run, run.served, disks)
     cluster.stop.is_plan_running = False  # no step has to finish, so the first signal cancels at once
     try:
+        await wait.find_mended()
         await wait.for_workloads()
+        wait.has_ended = not cluster.stop.requested
         await wait.for_webhooks()
+        await wait.find_mended()  # the operator may have used the wait
     except asyncio.CancelledError:
         task = asyncio.current_task()
         if task is None or not cluster.stop.signal_number:
@@ -90,6 +95,17 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
     problems = describe_problems(health)
     cluster.reporter.step(_LABEL, _LABEL, "failed" if problems else "done", problems or "")
     return health
+
+
+def _with_later_writes(health: ApplicationHealth, disks: RunDisks) -> ApplicationHealth:
+    changes = {
+        "unchecked": (*health.unchecked, *disks.unchecked),
+        "disks": tuple(disks.open),
+        "later_writes": (*disks.written, *later_write_lines(disks.work.writes)),
+        "later_protections": disks.work.writes,
+        "unprotected": disks.work.gaps,
+    }
+    return health.model_copy(update=changes)
 
 
 class _Wait:
@@ -113,18 +129,32 @@ class _Wait:
         self.unchecked: list[str] = []
         self.delayed = [leader for leader in run.plan.leaders if leader.old_failover_delay_s is not None]
         self.reset_delays: list[str] = []
+        self.released: list[str] = []
+        self.blind_nodes: Sequence[str] = served.blind_nodes
+        self.has_ended = False
 
     def health(self) -> ApplicationHealth:
         rest = {
             "failing_webhooks": self.failing_webhooks,
-            "unchecked": (*self.unchecked, *self.disks.unchecked),
+            "unchecked": tuple(self.unchecked),
             "dead_disk_nodes": tuple(sorted(self.dead_disk_nodes)),
-            "disks": tuple(self.disks.open),
             "reset_delays": tuple(self.reset_delays),
-            "later_writes": tuple(self.disks.written),
+            "released": tuple(self.released),
+            "blind_nodes": tuple(self.blind_nodes),
             "waited_s": self.clock.monotonic() - self.began_s,
         }
-        return summarize(self.total, self.shortfalls.values()).model_copy(update=rest)
+        # A failure may pass until the wait ends. And it is old, unless the plan knows which workloads were ready.
+        counts_failures = self.has_ended and bool(ready_workloads(self.plan))
+        summary = summarize(self.total, self.shortfalls.values(), counts_failures=counts_failures)
+        return _with_later_writes(summary.model_copy(update=rest), self.disks)
+
+    async def find_mended(self) -> None:
+        health = self.health()
+        jobs = awaiting_jobs(self.plan, health)
+        self.released += await find_released(self.api, fenced_databases(self.plan, health), jobs)
+        self.blind_nodes = await find_blind_nodes(
+            self.api, self.blind_nodes, self.clock.steady_time() - self.restored_s
+        )
 
     async def for_workloads(self) -> None:
         last_starting_s = self.began_s

@@ -32,7 +32,7 @@ async def find_database_problems(
         leases[system] = await _read(api, "/apis/coordination.k8s.io/v1/leases", OPERATOR_LEASES[system], read_lease)
     problems: dict[WorkloadName, tuple[PodOutlook, str]] = {}
     for leader in leaders:
-        reports = await _read(api, *_locate(leader), partial(read_report, leader.system))
+        reports = await _read(api, *locate_report(leader), partial(read_report, leader.system))
         problem = evaluate_report(leader, next(iter(reports), None), leases.get(leader.system, ()), hosts)
         if leader.is_at_risk and leader.state is LeaderState.UNKNOWN and api.plan.restores_snapshot:
             problem = problem or (PodOutlook.UNKNOWN, "its primary was unknown, so check that it has the latest writes")
@@ -48,7 +48,7 @@ async def find_database_problems(
 
 async def reset_failover_delay(api: RestoredApi, leader: Leader) -> bool:
     """Return whether the restore's delay is gone. The operator's webhook rejects the change until it is ready."""
-    path, name = _locate(leader)
+    path, name = locate_report(leader)
     delays_s = await _read(api, path, name, lambda cluster: cluster["spec"].get("failoverDelay", 0))
     if delays_s != [FAILOVER_DELAY_S]:  # an earlier attempt or the user has changed it
         return bool(delays_s)
@@ -57,7 +57,7 @@ async def reset_failover_delay(api: RestoredApi, leader: Leader) -> bool:
     return response.is_success
 
 
-def _locate(leader: Leader) -> tuple[str, str]:
+def locate_report(leader: Leader) -> tuple[str, str]:
     group, resource, name = report_location(leader)
     return f"{group}/namespaces/{quote(leader.namespace, safe='')}/{resource}", name
 

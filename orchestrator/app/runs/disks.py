@@ -7,9 +7,11 @@ from collections.abc import Collection
 
 from orchestrator.app.runs.later_moves import correct_later_moves
 from orchestrator.app.runs.later_placement import LaterPlacement, keep_later_placement
+from orchestrator.app.runs.later_work import keep_later_work
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.core.applications.later_work import LaterWork, describe_unknown_work
 from orchestrator.core.health.disks import ATTACHMENTS_PATH, read_attachment, still_open
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.hosts.api_calls import ApiRequest
@@ -32,7 +34,8 @@ _POLL_S = 1.0
 class RunDisks:
     """``open`` has the disks that the restored data does not record correctly.
 
-    ``written`` describes what the run has changed beyond its plan's steps.
+    ``written`` describes what the run has changed beyond its plan's steps. ``work`` has its writes to Jobs, CronJobs
+    and PVs.
     """
 
     def __init__(self, cluster: Cluster, plan: Plan, attempt: str) -> None:
@@ -44,6 +47,7 @@ class RunDisks:
         self.attempt = attempt
         self.written: list[str] = []
         self.unchecked: list[str] = []
+        self.work = LaterWork()
         self.absent_nodes: set[str] = set()
         self.departed_nodes: list[str] = []
 
@@ -57,7 +61,7 @@ class RunDisks:
         if self._has_later_moves:
             return
         self._has_later_moves = True
-        # First, because a disk can only be recorded on a Node that exists.
+        # First, because a disk can only be recorded for a Node and a PV that exist.
         placed = await optional(keep_later_placement(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(placed, Unavailable):
             placed = LaterPlacement(doubt=placed.reason)
@@ -67,6 +71,10 @@ class RunDisks:
         if placed.doubt:
             nodes = "a newer Node may be missing until you restart its kubelet"
             self.unchecked.append(f"{nodes}, and a pod that moved after the plan may have run twice: {placed.doubt}")
+        work = await optional(keep_later_work(self._cluster, self._plan, self.attempt, late), QUERY_S)
+        if isinstance(work, Unavailable):
+            work = LaterWork(gaps=(describe_unknown_work(self._plan, work.reason),))
+        self.work = work
         later = await optional(correct_later_moves(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")

@@ -45,6 +45,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory, new_attempt_name, open_journal
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
+from orchestrator.core.health.waiting import fenced_databases
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.leaders.wording import first_release_step
@@ -57,6 +58,7 @@ from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun, next_command
+from orchestrator.core.report.runs.waiting import waiting_error
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
@@ -188,7 +190,8 @@ async def _with_applications(
     health = await check_applications(cluster, completed, disks)
     error = completed.error
     if error is None and options.require_healthy:
-        error = unhealthy_error(health, first_release_step(completed.plan.leaders))
+        error = unhealthy_error(health, first_release_step(fenced_databases(completed.plan, health)))
+    error = error or waiting_error(completed.plan, health)
     return replace(completed, health=health, error=error, total_s=cluster.clock.steady_time() - cluster.started_s)
 
 

@@ -14,6 +14,7 @@ from orchestrator.core.applications.later_moves import (
     forecast_later_moves,
     referenced_keys,
 )
+from orchestrator.core.applications.scope import CORRECTIONS, NO_EDITS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.replaced_pods import newest_record
@@ -69,14 +70,13 @@ async def _correct(
     cluster: Cluster, plan: Plan, attempt: str, member: HostFacts, restored: OutlineStore, changes: Values
 ) -> Applications:
     now_s = cluster.clock.time()
-    may_edit = plan.inventory.policies.pods.park or plan.protection is not None or plan.is_edited_rollback
     failures = ForecastFailures()
-    outcome, writes = forecast_later_moves(restored, changes, now_s, failures, may_edit=may_edit)
+    outcome, writes = forecast_later_moves(restored, changes, now_s, failures, CORRECTIONS)
     for error in failures.errors.values():
         log_failure(error)
     if not writes:
         return outcome
     cluster.reporter.note(f"recording {pluralize(len(outcome.moved_disks), 'disk')} that moved after the plan")
     if not await write_values(cluster, plan, attempt, member, new_values(writes, restored, None)):
-        outcome, _ = forecast_later_moves(restored, changes, now_s, ForecastFailures(), may_edit=False)
+        outcome, _ = forecast_later_moves(restored, changes, now_s, ForecastFailures(), NO_EDITS)
     return outcome

@@ -118,8 +118,7 @@ async def halt_on_changed_leaders(cluster: Cluster, plan: Plan) -> None:
 def _plan_again(plan: Plan) -> NextStep:
     if plan.is_edited_rollback:
         return suggest_retry()
-    again = suggest_command("restore", **restore_choices(plan))
-    return again if plan.inventory.policies.pods.park else again.with_options(protect=True)
+    return suggest_command("restore", **restore_choices(plan))
 
 
 def _describe(changed: Sequence[Leader] | None) -> str:

@@ -10,7 +10,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.text import format_size
+from orchestrator.core.text import format_duration, format_size
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -19,20 +19,28 @@ from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.ports import HostReadError
 
 
-class LargeDatabaseError(ResponseError):
-    """A database was not read, because of its size."""
-
-
 async def read_from_disks(
-    cluster: Cluster, masters: Iterable[HostFacts], snapshot: SnapshotFacts, max_bytes: int | None = None
+    cluster: Cluster,
+    masters: Iterable[HostFacts],
+    snapshot: SnapshotFacts,
+    limit_s: float,
+    max_bytes: int | None = None,
 ) -> tuple[OutlineStore, str]:
-    """Return the newest intact data that is newer than the snapshot, and its host. Raises ResponseError."""
-    for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
-        size_bytes = facts.volume.database_bytes
-        if max_bytes and size_bytes > max_bytes:
-            raise LargeDatabaseError(f"only --protect reads the database on {facts.host} ({format_size(size_bytes)})")
-        if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
-            return objects, facts.host
+    """Return the newest intact data that is newer than the snapshot, and its host. Raises ResponseError.
+
+    Another master's file is read only if one is unusable, and within the same time limit.
+    """
+    try:
+        async with asyncio.timeout(limit_s):
+            for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
+                size_bytes = facts.volume.database_bytes
+                if max_bytes and size_bytes > max_bytes:
+                    size = format_size(size_bytes)
+                    raise ResponseError(f"the database on {facts.host} ({size}) would only delay the restore")
+                if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
+                    return objects, facts.host
+    except TimeoutError as error:
+        raise ResponseError(f"etcd's database could not be downloaded in {format_duration(limit_s)}") from error
     raise ResponseError("no member's own database is readable and newer than the snapshot")
 
 

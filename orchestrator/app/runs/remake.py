@@ -5,13 +5,18 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from orchestrator import __version__
 from orchestrator.adapters.push_source import FileSource
 from orchestrator.app.runs.snapshot_copy import repeat_copy
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.backups.locations import LocalLocation, parse_location
 from orchestrator.core.model.plan import Plan
-from orchestrator.errors import UsageError
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
+from orchestrator.core.text import printable
+from orchestrator.errors import HaltedError, UsageError
+from orchestrator.formats import is_newer
 
 
 class MissingSnapshotError(UsageError):
@@ -27,6 +32,8 @@ class MissingSnapshotError(UsageError):
 
 async def remake_snapshot(session: Session, plan: Plan, named: Path | None, identity: Path | None) -> Path:
     """Fetch the snapshot, and repeat `--at` and the copy. ``named`` is a local copy of the original."""
+    if has_older_edits(plan):
+        raise _lost_copy_error(plan)
     location = LocalLocation(str(named)) if named else parse_location(plan.snapshot_address)
     if isinstance(location, LocalLocation) and not os.path.exists(location.path):  # noqa: PTH110, ASYNC240
         raise missing_snapshot_error(plan, "the run's snapshot is neither on this laptop nor intact on a master")
@@ -42,6 +49,21 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
     if plan.has_copy:
         return await repeat_copy(session, plan, path)
     return path
+
+
+def has_older_edits(plan: Plan) -> bool:
+    """Return whether an older release has edited the plan's copy. This one may encode the same edits differently.
+
+    The format number does not tell, because `resume --without` stores an older plan under the newest number.
+    """
+    return bool(plan.writes) and is_newer(__version__, plan.tool_version)
+
+
+def _lost_copy_error(plan: Plan) -> HaltedError:
+    """Every master has the copy before anything stops, so such a run has not stopped anything."""
+    next_step = fallback_command(plan, PhaseName.STAGE)
+    problem = f"no master has the edited copy of the snapshot, and only {printable(plan.made_by)} can create it again"
+    return HaltedError(f"{problem}; {explain_fallback(next_step)}", next_step)
 
 
 def missing_snapshot_error(plan: Plan, problem: str) -> MissingSnapshotError:

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
-from orchestrator.adapters.push_source import FileSource
-from orchestrator.adapters.replay.files import write_parts, write_snapshot
+from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
 from orchestrator.app.runs.live_objects import read_from_disks
 from orchestrator.app.session.cluster import Cluster
@@ -26,6 +24,7 @@ from orchestrator.core.model.placement import CARRIED_FILE
 from orchestrator.core.model.plan import Plan, describe_additions
 from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
 from orchestrator.core.text import format_size
+from orchestrator.core.timeouts import LIVE_OBJECTS_S
 from orchestrator.engine.observe import read_bytes
 from orchestrator.errors import HaltedError, UsageError, suggest_command
 from orchestrator.etcd.amend import Amendment, amend
@@ -36,8 +35,6 @@ from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.ports import HostReadError
-
-T = TypeVar("T")
 
 
 class StaleCopyError(HaltedError):
@@ -62,7 +59,7 @@ async def write_copy(
     session.reporter.note(f"adding {additions} to a copy of the snapshot")
     values = new_values(writes, scan.outlines, live)
     amendment = amend(scan.parsed, values, bump)
-    path, sha256 = await _write(session, amendment, _append)
+    path, sha256 = await _write(session, amendment)
     file = map_file(path)
     parsed = amendment.parse(file[: body_bytes(len(file))])
     contents = scan.contents.with_changes(values, amendment.superseded.keys())
@@ -80,12 +77,7 @@ async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
         amendment = await _repeat_amendment(await session.cluster(), plan, base)
     except (ResponseError, ObjectError) as error:
         raise stale from error
-    if plan.copied_from:
-        path, sha256 = await _write(session, amendment, _append)
-    else:
-        path, _ = await _write(session, amendment, _rewrite)
-        copy = FileSource(path)
-        sha256 = await copy.sha256(copy.size_bytes)
+    path, sha256 = await _write(session, amendment)
     if sha256 != plan.snapshot.sha256:
         raise stale
     return path
@@ -100,19 +92,11 @@ async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendme
     return amend(scan.parsed, new_values(plan.writes, scan.outlines, live), bump)
 
 
-def _append(path: Path, amendment: Amendment) -> str:
-    return write_parts(path, amendment.file_parts(CONFIRMED_TRANSACTION))
-
-
-def _rewrite(path: Path, amendment: Amendment) -> None:
-    """Write the copy as the plans of 0.6.0 expect it."""
-    write_snapshot(path, amendment.rewritten_buckets(), amendment.base.facts.page_size_bytes, CONFIRMED_TRANSACTION)
-
-
-async def _write(session: Session, amendment: Amendment, write: Callable[[Path, Amendment], T]) -> tuple[Path, T]:
+async def _write(session: Session, amendment: Amendment) -> tuple[Path, str]:
+    """Return the copy's path and its sha256."""
     path = session.new_spool().part_path("copy")
     try:
-        return path, await asyncio.to_thread(write, path, amendment)
+        return path, await asyncio.to_thread(write_parts, path, amendment.file_parts(CONFIRMED_TRANSACTION))
     except OSError as error:
         size = format_size(amendment.base.facts.size_bytes)
         raise UsageError(
@@ -127,7 +111,7 @@ async def _read_carried(cluster: Cluster, scan: SnapshotScan, plan: Plan) -> Out
         return None
     for host in cluster.inventory.masters:
         if host.name in cluster.remotes:
-            with suppress(HostReadError, ObjectError):  # the run has not begun, or is that of an older release
+            with suppress(HostReadError, ObjectError):  # the run has not begun
                 path = f"{host.paths.state}/{plan.run}/{CARRIED_FILE}"
                 text = await read_bytes(cluster.remotes[host.name], path, MAX_CARRIED_BYTES)
                 return scan.outlines.with_changes(unpack_carried(text, keys))
@@ -140,5 +124,5 @@ async def _read_carried(cluster: Cluster, scan: SnapshotScan, plan: Plan) -> Out
         values = await read_live_values(cluster, member, keys)
         if any(values.values()):  # a member that has started empty has none of them
             return scan.outlines.with_changes(values)
-    live, _ = await read_from_disks(cluster, own.values(), scan.facts)
+    live, _ = await read_from_disks(cluster, own.values(), scan.facts, LIVE_OBJECTS_S)
     return live

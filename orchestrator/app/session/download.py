@@ -9,12 +9,15 @@ from pathlib import Path
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.core.hosts.queries import OutputDecompressor
 from orchestrator.core.model.call import Script
 from orchestrator.core.timeouts import COPY_S
-from orchestrator.ports import BrokenStreamError, Progress
+from orchestrator.etcd.members import ResponseError
+from orchestrator.ports import BrokenStreamError, HostReadError, Progress
 
 MAX_DATABASE_BYTES = 16 << 30  # twice the largest database that etcd recommends
 _TRIES = 5
+_PROGRESS_BYTES = 1 << 20
 
 
 def database_query(member_path: str) -> Script:
@@ -35,9 +38,25 @@ async def downloaded(
     with private_spool() as spool:
         for tries_left in reversed(range(_TRIES)):
             try:
-                await spool.receive("db", cluster.stream(host, cluster.command(script), max_bytes), progress)
+                output = cluster.stream(host, cluster.command(script), max_bytes)
+                await spool.receive("db", _decompressed(host, output, max_bytes), progress)
                 break
             except BrokenStreamError:
                 if not tries_left:
                     raise
         yield spool.part_path("db")
+
+
+async def _decompressed(host: str, output: AsyncIterator[bytes], max_bytes: int) -> AsyncIterator[bytes]:
+    decompressor = OutputDecompressor(max_bytes)
+    try:
+        async for part in output:
+            pending = bytearray()
+            for piece in decompressor.feed(memoryview(part)):
+                pending += piece
+                if len(pending) >= _PROGRESS_BYTES:
+                    yield bytes(pending)
+                    pending.clear()
+            yield bytes(pending)
+    except ResponseError as error:
+        raise HostReadError(f"{host}: {error}") from error

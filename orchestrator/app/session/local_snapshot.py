@@ -31,6 +31,7 @@ class ReadableSnapshot:
         spool: The spool that has the file, if it is a copy.
         facts: What was read back from a replayed file.
         salvage_losses: What the file lacks, if this command has salvaged it.
+        has_last_writes: Whether that salvage has reached the end of the masters' WAL.
     """
 
     path: Path
@@ -42,6 +43,7 @@ class ReadableSnapshot:
     spool: Spool | None = None
     facts: SnapshotFacts | None = None
     salvage_losses: tuple[str, ...] = ()
+    has_last_writes: bool = False
     salvaged_from: str = ""
 
 

@@ -9,7 +9,7 @@ from orchestrator import __version__
 from orchestrator.adapters.build import build_id
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.model.applications import Applications, Protection, ProtectiveWrite
+from orchestrator.core.model.applications import Applications, Protection
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.new_master import NewMasterSettings
@@ -56,7 +56,6 @@ class OptionalPlanFields(TypedDict, total=False):
     cost: Cost
     applications: Applications | None
     protection: Protection | None
-    default_writes: tuple[ProtectiveWrite, ...]
 
 
 def assemble_plan(

@@ -7,16 +7,18 @@ import signal
 import sys
 import termios
 import tty
-from collections.abc import Iterator
+from collections.abc import Awaitable, Iterator
 from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 from types import FrameType
+from typing import TypeVar
 
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.screen.wrapping import fit_line
 from orchestrator.engine.stop import StopState, record_signal
 
+_Result = TypeVar("_Result")
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _IGNORE_TYPING_S = 15
 
@@ -67,7 +69,17 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         )
 
 
-def withdraw_ctrl_c(stop: StopState) -> bool:
+async def unless_interrupted(work: Awaitable[_Result], stop: StopState, *, will_prompt: bool) -> _Result | None:
+    """Return None after Ctrl-C if a prompt follows. Otherwise the command must end: a script would go on."""
+    try:
+        return await work
+    except asyncio.CancelledError:
+        if not (will_prompt and _withdraw_ctrl_c(stop)):
+            raise
+        return None
+
+
+def _withdraw_ctrl_c(stop: StopState) -> bool:
     """Let the cancelled command continue if a single Ctrl-C was the cause, and return whether it was."""
     task = asyncio.current_task()
     if stop.signal_number != signal.SIGINT or task is None or task.cancelling() != 1:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from orchestrator.app.old_settings.preparation import ManifestTexts, planned_manifests
@@ -10,17 +10,21 @@ from orchestrator.app.rebuild.preparation import planned_files
 from orchestrator.app.restore.commands import confirm_restore
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.runs.remake import MissingSnapshotError, remake_snapshot
+from orchestrator.app.runs.remake import MissingSnapshotError, has_older_edits, remake_snapshot
 from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.runs.takeover import find_predecessor
 from orchestrator.app.session.checking import restore_method, run_preflight
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.old_workers import note_strangers, skip_departed
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.extensions import extension_for
+from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.checks.bump import stale_bump_reason
+from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.history import was_placed_later
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.rebuild import after_move
@@ -28,12 +32,15 @@ from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.settings.old_manifests import manifests_sha256
+from orchestrator.core.text import join_names, printable
 from orchestrator.errors import (
     NotConfirmedError,
     UsageError,
     suggest_command,
 )
+from orchestrator.etcd.members import ResponseError
 from orchestrator.frozen import canonical_json
+from orchestrator.kubernetes.outline_store import OutlineStore
 
 _FACT_NAMES = {
     "member": "the member's name",
@@ -83,6 +90,8 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     """
     if not plan.can_run:
         raise stale_plan_error(plan, "its steps are from the first release of 0.1.0")
+    if has_older_edits(plan):
+        raise stale_plan_error(plan, f"its edits of the snapshot are those of {printable(plan.made_by)}")
     method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
         await find_predecessor(cluster, plan.undoes)
@@ -103,12 +112,30 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     facts_by_host = preflight.observation.facts_by_host
     if reason := stale_bump_reason(plan.bump, plan.inventory, facts_by_host, method, is_in_copy=plan.is_bump_in_copy):
         changes.append(reason)
+    changes += await _newly_bound_volumes(cluster, plan, facts_by_host)
     if changes:
         raise stale_plan_error(plan, "; ".join(changes))
     note_strangers(cluster, preflight.findings)
     masters = (facts_by_host[host.name] for host in cluster.inventory.masters)
     if snapshot and not all(was_placed_later(facts, snapshot) for facts in masters):
         await skip_departed(cluster, plan, is_restored=False)
+
+
+async def _newly_bound_volumes(cluster: Cluster, plan: Plan, facts_by_host: Mapping[str, HostFacts]) -> list[str]:
+    """Only the copy can reserve a PV that the snapshot has: after the start, a controller could bind it first."""
+    restored = plan.applications.restored if plan.applications else None
+    member = newest_serving_member({host.name: facts_by_host[host.name] for host in cluster.inventory.masters})
+    if restored is None or not restored.free_volumes or member is None or plan.cost is None:
+        return []
+    empty = OutlineStore(plan.cost.prefix.encode())
+    keys = [empty.etcd_key(VOLUME, name) for name in restored.free_volumes]
+    try:
+        live = empty.with_changes(await read_live_values(cluster, member, keys))
+    except ResponseError as error:
+        cluster.reporter.note(f"warning: cannot check whether a PV was bound since the plan: {error}")
+        return []
+    bound = [name for name, volume in live.items(VOLUME) if volume.status.phase == "Bound"]
+    return [f"PV {join_names(bound)} was bound"] if bound else []
 
 
 async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:

@@ -1,19 +1,20 @@
 """A rollback that restores an edited copy of the set-aside data.
 
-A disk, a primary or a PV may need that. Otherwise the copy is optional: it only raises the revision, so that nothing
-must restart. The plain rollback, which only renames directories, is planned first. It remains the way back if
-anything here fails.
+A disk, a primary or a PV may need that. Otherwise the copy is optional: it keeps Jobs from repeating their work, or
+raises the revision, so that nothing must restart. The plain rollback, which only renames directories, is planned first.
+It remains the way back if anything here fails.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from orchestrator.app.restore.checks import CheckedRestore, examine_restore
-from orchestrator.app.restore.planning import RestoreForecast, forecast_checked, plan_forecast
+from orchestrator.app.restore.planning import RestoreForecast, forecast_checked, forecast_without_edits, plan_forecast
 from orchestrator.app.restore.request import PlanRequest, PreparedRestore
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.remake import remake_snapshot
@@ -21,29 +22,40 @@ from orchestrator.app.runs.takeover import Predecessor
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.link_speed import seconds_per_byte
+from orchestrator.app.session.live_keys import list_live_directory
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import scan_snapshot
-from orchestrator.app.session.terminal import withdraw_ctrl_c
+from orchestrator.app.session.terminal import unless_interrupted
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.loading import LoadedRun
 from orchestrator.core import timeouts
 from orchestrator.core.applications.rollback import (
+    CopyNeed,
     affordable_bytes,
     may_have_stateful_data,
+    restored_by,
     revision_helps,
     suspect_disks,
     with_doubted_databases,
     with_risks,
+    with_unknown_jobs,
 )
+from orchestrator.core.applications.scope import Purpose
+from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
+from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.disks import DiskUse
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.leaders.protection import check_leaders
 from orchestrator.core.leaders.wording import with_unedited_leaders
-from orchestrator.core.model.applications import Applications, needs_copy
+from orchestrator.core.model.applications import Applications, RestoredObjects, holds_back_jobs, needs_copy
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
@@ -53,18 +65,28 @@ from orchestrator.core.transfer.relay import count_laptop_uploads
 from orchestrator.core.verification.api_queries import ready_checks
 from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.errors import HaltedError, OrchestratorError
+from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.attachments import CsiDisk
+from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.ports import HostReadError
 
 
 @dataclass(frozen=True, slots=True)
 class ChosenRollback:
-    """``file`` is the edited copy, if the plan has one. ``disks`` are those of the hosts, if they needed no edit."""
+    """``file`` is the edited copy, if the plan has one. ``disks`` are those of the hosts, if they needed no edit.
+
+    ``findings`` may block the rollback.
+    """
 
     plan: Plan
     file: Path | None = None
     disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     carried: bytes = b""
+    findings: tuple[Finding, ...] = ()
+
+    @property
+    def overrides(self) -> set[str]:
+        return {finding.name for finding in self.findings}
 
     async def have_disks_moved(self, cluster: Cluster) -> bool:
         if not any(self.disks.values()):
@@ -79,10 +101,35 @@ def _mounted(uses: Sequence[DiskUse]) -> set[CsiDisk]:
 
 @dataclass(frozen=True)
 class _PreparedRollback(PreparedRestore):
-    edits: bool
+    restore: Plan
 
-    def may_edit(self, cluster: Cluster) -> bool:
-        return self.edits
+    @property
+    def rolled_back(self) -> RestoredObjects:
+        return restored_by(self.restore)
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackRequest:
+    """A rollback whose way is still to be chosen.
+
+    Attributes:
+        plain: The plan that only renames directories.
+        target: The restore.
+        failed: An unfinished rollback of the same restore, which this one replaces.
+        overrides: Those of this command. The plain plan also has the restore's.
+    """
+
+    plain: Plan
+    target: LoadedRun
+    failed: LoadedRun | None
+    facts_by_host: Mapping[str, HostFacts]
+    overrides: frozenset[str] = frozenset()
+    protects: bool = True
+    will_prompt: bool = False
+
+    @property
+    def latest(self) -> LoadedRun:
+        return self.failed or self.target
 
 
 class EditedRollbackRun(RunExtension):
@@ -113,52 +160,89 @@ async def _salvage(run: str, session: Session, max_bytes: int | None = None) -> 
     return await salvage_set_aside(run, session, max_bytes)
 
 
-async def choose_rollback(
-    plain: Plan, target: LoadedRun, failed: LoadedRun | None, outer: Session, *, will_prompt: bool
-) -> ChosenRollback:
-    """``failed`` is an unfinished rollback of the same restore, which this one replaces."""
-    restore = target.plan
-    if plain.leaves_no_quorum or not may_have_served(restore, target.state.records):
-        return ChosenRollback(plain)
-    cluster = replace(target.cluster)  # the checks complete its inventory
-    obstacle = copy_obstacle(restore, cluster.inventory, failed.state.records if failed else None)
-    may_need_edits = may_have_stateful_data(restore)
-    helps = revision_helps(plain, restore, cluster.inventory) and not failed
-    if obstacle is None and (may_need_edits or helps):  # a warning alone is not worth the download
-        # Wait long only while an API server is ready, and no unfinished run keeps anything else down.
-        is_up = not (failed or target).state.run_locks and await _is_api_ready(plain, cluster)
-        max_bytes = await _affordable_bytes(plain, restore, cluster) if helps and (is_up or may_need_edits) else 0
-        if not (may_need_edits or max_bytes):
-            return ChosenRollback(plain)
-        session = Session.on(cluster)
-        outer.cleanup.push_async_callback(session.cleanup.aclose)
-        work = _choose(plain, target, failed, session, max_bytes)
-        limit_s = _time_limit_s(restore, is_up=is_up) if may_need_edits else timeouts.OPTIONAL_COPY_S
-        chosen = await _unless_interrupted(work, limit_s, cluster, will_prompt=will_prompt)
-        if not isinstance(chosen, Unavailable):
-            return chosen
-        obstacle = chosen.reason
-        if not may_need_edits:
-            cluster.reporter.note(f"rolling back without a copy: {obstacle}")
-    if not may_need_edits:
-        return ChosenRollback(plain)
+async def choose_rollback(request: RollbackRequest, outer: Session) -> ChosenRollback:
+    """Choose between the plain rollback and a copy. Raises RefusedError if the old data shows a blocker.
+
+    a copy could serve    API     the old data is read for      if that fails
+    data                  up      as long as it takes           plain, and every moved disk is suspected
+    data                  down    a few minutes                 the same
+    Jobs                  any     a minute, if it is small      plain, with a warning
+    only the revision     up      a minute, if it is small      plain
+    only the revision     down    not at all
+    """
+    restore = request.target.plan
+    if request.plain.leaves_no_quorum or not may_have_served(restore, request.target.state.records):
+        return ChosenRollback(request.plain)
+    cluster = replace(request.target.cluster)  # the checks complete its inventory
+    need = await _find_need(request, cluster)
+    if not any(need):
+        return ChosenRollback(request.plain)
+    obstacle = copy_obstacle(restore, request.failed.state.records if request.failed else None)
+    chosen = Unavailable(obstacle) if obstacle else await _try_copy(request, need, cluster, outer)
+    if isinstance(chosen, Unavailable):
+        return await _without_old_data(request, need, cluster, chosen.reason)
+    refuse_blocked(chosen.findings)
+    return chosen
+
+
+async def _find_need(request: RollbackRequest, cluster: Cluster) -> CopyNeed:
+    restore = request.target.plan
+    return CopyNeed(
+        for_data=may_have_stateful_data(restore) or await _has_live_volumes(request, cluster),
+        for_jobs=request.protects and restored_by(restore).has_work,
+        for_revision=revision_helps(request.plain, restore, cluster.inventory) and not request.failed,
+    )
+
+
+async def _has_live_volumes(request: RollbackRequest, cluster: Cluster) -> bool:
+    """Return whether a cluster without PVs has got one since the restore."""
+    cost = request.target.plan.cost
+    member = newest_serving_member({host.name: request.facts_by_host[host.name] for host in cluster.inventory.masters})
+    if member and cost:
+        with suppress(ResponseError):
+            directory = OutlineStore(cost.prefix.encode()).etcd_key(VOLUME, "")
+            return bool(await list_live_directory(cluster, member, directory))
     workloads = await read_host_pods(cluster)
-    disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
-    return _unprotected(plain, suspect_disks(restore, disks_by_node, failed.plan if failed else None), obstacle)
+    return any(pod.volumes for pods in workloads.pods.values() for pod in pods)
 
 
-async def _unless_interrupted(
-    work: Awaitable[ChosenRollback], limit_s: float, cluster: Cluster, *, will_prompt: bool
+async def _try_copy(
+    request: RollbackRequest, need: CopyNeed, cluster: Cluster, outer: Session
 ) -> ChosenRollback | Unavailable:
+    plain = request.plain
+    restore = request.target.plan
+    # Wait long only while an API server is ready, and no unfinished run keeps anything else down.
+    is_up = not request.latest.state.run_locks and await _is_api_ready(plain, cluster)
+    if not (is_up or need.for_data or need.for_jobs):
+        return ChosenRollback(plain)
+    max_bytes = await _affordable_bytes(plain, restore, cluster) if need.for_jobs or need.for_revision else 0
+    if not (need.for_data or max_bytes):
+        return Unavailable("the link to the masters is too slow")
+    session = Session.on(cluster)
+    outer.cleanup.push_async_callback(session.cleanup.aclose)
     cluster.reporter.note("reading the data from before the restore, to roll back through a copy of it")
-    if will_prompt:
+    if request.will_prompt:
         cluster.reporter.note("to skip this, press Ctrl-C: you will be offered the plain rollback, with its risks")
-    try:
-        return await optional(work, limit_s)
-    except asyncio.CancelledError:
-        if not (will_prompt and withdraw_ctrl_c(cluster.stop)):
-            raise
-        return Unavailable("you have interrupted the reading of the old data")
+    limit_s = _time_limit_s(restore, is_up=is_up) if need.for_data else timeouts.OPTIONAL_COPY_S
+    work = optional(_choose(request, need, session, max_bytes), limit_s)
+    chosen = await unless_interrupted(work, cluster.stop, will_prompt=request.will_prompt)
+    return chosen or Unavailable("you have interrupted the reading of the old data")
+
+
+async def _without_old_data(
+    request: RollbackRequest, need: CopyNeed, cluster: Cluster, obstacle: str
+) -> ChosenRollback:
+    plain = request.plain
+    if need.for_data:
+        workloads = await read_host_pods(cluster)
+        disks_by_node = {cluster.inventory.host(host).node: uses for host, uses in workloads.disks.items()}
+        failed = request.failed.plan if request.failed else None
+        return _unprotected(plain, suspect_disks(request.target.plan, disks_by_node, failed), obstacle)
+    cluster.reporter.note(f"rolling back without a copy: {obstacle}")
+    if need.for_jobs:
+        applications = with_unknown_jobs(plain.applications or Applications(), obstacle)
+        return ChosenRollback(plain.model_copy(update={"applications": applications}))
+    return ChosenRollback(plain)
 
 
 def _time_limit_s(restore: Plan, *, is_up: bool) -> float:
@@ -179,74 +263,71 @@ async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
     return any(output.exit_code == 0 for output in await asyncio.gather(*queries))
 
 
-async def _choose(
-    plain: Plan, target: LoadedRun, failed: LoadedRun | None, session: Session, max_bytes: int
-) -> ChosenRollback:
-    """``max_bytes`` is the size of the largest database for which the raised revision alone is worth a copy."""
+async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, max_bytes: int) -> ChosenRollback:
+    """``max_bytes`` is the size of the largest database that is worth a copy on which no data depends."""
     cluster = await session.cluster(needs=())
-    restore = target.plan
-    latest = failed or target
-    may_need_edits = may_have_stateful_data(restore)
-    source = await _salvage(restore.run, session, None if may_need_edits else max_bytes)
-    prepared = await _prepare(plain, restore, latest, source, session)
-    checked = await examine_restore(prepared, cluster)
+    plain = request.plain
+    source = await _salvage(request.target.plan.run, session, None if need.for_data else max_bytes)
+    checked = await examine_restore(await _prepare(request, source, session), cluster)
     forecast = await forecast_checked(checked, session)
-    if forecast.effects.parking is None:
+    effects = forecast.effects
+    if effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")
-    if needs_copy(forecast.effects.writes):
-        chosen = await _plan_copy(plain, latest, checked, forecast, session)
-        if not isinstance(chosen, Unavailable):
-            return chosen
-        unedited = replace(checked, prepared=replace(prepared, edits=False))
-        risks = (await forecast_checked(unedited, session, forecast)).effects.applications
-        return _unprotected(plain, risks, chosen.reason)
+    is_small = checked.scan.facts.size_bytes <= max_bytes
+    if needs_copy(effects.writes) or holds_back_jobs(effects.writes):
+        chosen: ChosenRollback | Unavailable = Unavailable("the old data is too large to copy only for Jobs")
+        if needs_copy(effects.writes) or is_small:
+            chosen = await _plan_copy(request, checked, forecast, session)
+        if isinstance(chosen, Unavailable):
+            unedited = await forecast_without_edits(checked, forecast, cluster)
+            return _unprotected(plain, unedited.applications, chosen.reason)
+        return chosen if needs_copy(effects.writes) else replace(chosen, disks=forecast.workloads.disks)
     has_quorum = any(facts.member.has_quorum for facts in checked.masters.values())
-    if forecast.bump_by and has_quorum and checked.scan.facts.size_bytes <= max_bytes:
-        chosen = await _plan_copy(plain, latest, checked, forecast, session)
+    if need.for_revision and forecast.bump_by and has_quorum and is_small:
+        chosen = await _plan_copy(request, checked, forecast, session)
         if not isinstance(chosen, Unavailable):
             return replace(chosen, disks=forecast.workloads.disks)
         cluster.reporter.note(f"rolling back without a copy: {chosen.reason}")
-    if not may_need_edits:
+    if not need.for_data:
         return ChosenRollback(plain)
-    return replace(_unprotected(plain, forecast.effects.applications, None), disks=forecast.workloads.disks)
+    return replace(_unprotected(plain, effects.applications, None), disks=forecast.workloads.disks)
 
 
 async def _plan_copy(
-    plain: Plan, latest: LoadedRun, checked: CheckedRestore, forecast: RestoreForecast, session: Session
+    request: RollbackRequest, checked: CheckedRestore, forecast: RestoreForecast, session: Session
 ) -> ChosenRollback | Unavailable:
     for finding in blockers(checked.preflight.findings):
         return Unavailable(f"{finding.name}: {finding.what}")
     cluster = await session.cluster(needs=())
     if not forecast.bump_by:
         cluster.inventory = with_rollback_restart(cluster.inventory)
-    predecessor = checked.predecessor or Predecessor(latest.plan.run, None, has_started_etcd=True)
-    work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, run=plain.run)
+    predecessor = checked.predecessor or Predecessor(request.latest.plan.run, None, has_started_etcd=True)
+    found = check_leaders(forecast.effects.applications.leaders or (), is_rollback=True)
+    findings = tuple(apply_overrides(finding, request.overrides) for finding in found)
+    work = plan_forecast(replace(checked, predecessor=predecessor), forecast, session, request.plain.run, findings)
     planned = await optional(work, timeouts.COPY_S)
     if isinstance(planned, Unavailable):
         return planned
-    plan = as_rollback(planned.preview.plan, plain, cluster.scripts)
-    return ChosenRollback(plan, planned.file, carried=planned.carried)
+    plan = as_rollback(planned.preview.plan, request.plain, cluster.scripts)
+    return ChosenRollback(plan, planned.file, carried=planned.carried, findings=findings)
 
 
-async def _prepare(
-    plain: Plan,
-    restore: Plan,
-    latest: LoadedRun,
-    source: ReadableSnapshot,
-    session: Session,
-) -> _PreparedRollback:
-    # A restore with this override has left the primaries alone, but its rollback need not.
-    overrides = frozenset((*plain.overrides, Check.QUORUM_HEALTHY)) - {Check.LEADER_CHANGED}
+async def _prepare(request: RollbackRequest, source: ReadableSnapshot, session: Session) -> _PreparedRollback:
+    restore = request.target.plan
+    latest = request.latest
+    overrides = frozenset((*request.plain.overrides, Check.QUORUM_HEALTHY))
     tool = Path(restore.tool.path) if restore.tool and latest.is_ours else None  # a host's plan could name any file
-    request = PlanRequest(
+    wanted = PlanRequest(
         snapshot=SnapshotRequest(LocalLocation(str(source.path))),
         overrides=overrides,
         strategy=restore.strategy,
         tool=tool,
         take_over=latest.plan.run if latest.state.run_locks else "",
+        protects=request.protects,
+        purpose=Purpose.ROLLBACK,
     )
     scan = await scan_snapshot(await session.cluster(needs=()), source.path, overrides)
-    return _PreparedRollback(request, source, scan, edits=True)
+    return _PreparedRollback(wanted, source, scan, restore)
 
 
 def _unprotected(plain: Plan, found: Applications, obstacle: str | None) -> ChosenRollback:

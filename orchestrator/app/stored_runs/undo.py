@@ -31,7 +31,7 @@ from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.applications import forecast_rollback, with_services
-from orchestrator.app.stored_runs.edited_rollback import ChosenRollback, choose_rollback
+from orchestrator.app.stored_runs.edited_rollback import ChosenRollback, RollbackRequest, choose_rollback
 from orchestrator.app.stored_runs.leftovers import find_leftovers
 from orchestrator.app.stored_runs.loading import LoadedRun, connect_after_run, load_run, wait_for_stale_heartbeat
 from orchestrator.core.applications.rollback import has_new_primary
@@ -128,6 +128,7 @@ class UndoRequest:
     overrides: frozenset[str]
     options: RunOptions
     dry_run: bool
+    protects: bool = True
 
 
 async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
@@ -137,12 +138,15 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
         # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
         will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
-        chosen = await choose_rollback(planned.plan, planned.target, planned.failed, session, will_prompt=will_prompt)
+        wanted = RollbackRequest(
+            planned.plan, planned.target, planned.failed, planned.facts_by_host, request.overrides, request.protects
+        )
+        chosen = await choose_rollback(replace(wanted, will_prompt=will_prompt), session)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
         named = () if planned.other_runs and not request.run else (planned.latest.plan.run,)
-        next_step = suggest_command(planned.kind, *named, override=planned.overrides)
+        next_step = suggest_command(planned.kind, *named, override=(*planned.overrides, *chosen.overrides))
         return preview_plan(session, chosen.plan, next_step)
     await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
     if not session.confirm and await chosen.have_disks_moved(planned.target.cluster):  # a prompt can wait for hours

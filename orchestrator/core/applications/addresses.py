@@ -84,7 +84,7 @@ class AddressForecast:
                         self._changes[name] = changes
 
     def writes(self, parked: Collection[str]) -> tuple[ProtectiveWrite, ...]:
-        if not (self._forecast_input.can_park and self._users):
+        if not (self._forecast_input.scope.parked_pods and self._users):
             return ()
         writes = (*self._pod_writes(parked), *self._endpoint_writes())
         snapshot = self._forecast_input.snapshot

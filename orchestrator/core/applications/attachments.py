@@ -101,7 +101,7 @@ class AttachmentForecast:
         writes = [write for node in stale if node not in recordable for write in self._removal(disk, volume, node)]
         writes += [write for node in recordable for write in self._renewal(disk, volume, node)]
         has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
-        is_corrected = self._input.may_edit and has_source and not self._is_encrypted(writes)
+        is_corrected = self._input.scope.corrections and has_source and not self._is_encrypted(writes)
         recorded = stale
         if is_corrected:
             self.writes += writes
@@ -136,7 +136,8 @@ class AttachmentForecast:
         Kubernetes does so at once for a Node that it lacks, and after six minutes for one that is not Ready. But unless
         the pod is parked for a silent host, only a record keeps the attacher from asking for the disk.
         """
-        is_awaited = self._input.can_park and node in self._input.hosts_by_node and node not in self._serving_nodes
+        is_silent = node in self._input.hosts_by_node and node not in self._serving_nodes
+        is_awaited = self._input.scope.parked_pods and is_silent
         return node in self._copy.names("Node") and (node in self._input.disks_by_node or not is_awaited)
 
     @cached_property

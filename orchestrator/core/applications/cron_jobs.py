@@ -5,23 +5,28 @@ Source: kubernetes/kubernetes pkg/controller/cronjob/utils.go.
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
-from itertools import chain
+from collections.abc import Collection, Iterator
+from typing import NamedTuple
 
 from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
+from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, has_finished, is_terminating
 
-_SCHEDULED_POD = re.compile(r"(.+)-([0-9]{8})-[a-z0-9]{5}")
-UNTIL_STOP_S = 60
-"""How long How long the controllers may keep running after the plan. A longer time would skip runs needlessly."""
+RENEWS_SECRETS = "on purpose: its ServiceAccount may write Secrets, and those are reverted"
 
 
-def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
-    seen_runs_s = _runs_on_hosts(forecast_input)
+class _Run(NamedTuple):
+    """A run that the snapshot lacks. Unless it ``is_certain``, it was only due."""
+
+    at_s: int
+    is_certain: bool
+
+
+def cron_job_harms(forecast_input: ForecastInput, secret_writers: Collection[str]) -> Iterator[Harm]:
+    traces = JobTraces(forecast_input)
     for name, cron_job in forecast_input.snapshot.items("CronJob"):
         with forecast_input.failures.examining(f"CronJob {name}"):
             live_object = forecast_input.live_object("CronJob", name)
@@ -30,38 +35,37 @@ def cron_job_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
                 yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
             elif not (cron_job.spec.suspend or is_terminating(cron_job)):
-                yield from _active_cron_job_harms(forecast_input, name, cron_job, seen_runs_s.get(name, 0))
+                yield from _resumption_harms(forecast_input, name)
+                run = _forgotten_run(forecast_input, traces, name, cron_job)
+                if run and _would_repeat(cron_job, run.at_s, forecast_input.now_s):
+                    yield _repetition_harm(forecast_input, name, run, writes_secrets=name in secret_writers)
     for name in forecast_input.created("CronJob"):
         yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 
 
-def _runs_on_hosts(forecast_input: ForecastInput) -> dict[str, int]:
-    """Return the time of each CronJob's last run that has left a pod. Its name has that time, in minutes."""
-    runs_s: dict[str, int] = {}
-    for pod in chain.from_iterable(forecast_input.pods_by_node.values()):
-        match = _SCHEDULED_POD.fullmatch(pod.name)
-        if match and 60 * int(match[2]) <= forecast_input.now_s:
-            name = f"{pod.namespace}/{match[1]}"
-            runs_s[name] = max(runs_s.get(name, 0), 60 * int(match[2]))
-    return runs_s
-
-
-def _active_cron_job_harms(forecast_input: ForecastInput, name: str, cron_job: Outline, seen_s: int) -> Iterator[Harm]:
+def _resumption_harms(forecast_input: ForecastInput, name: str) -> Iterator[Harm]:
     subject = f"CronJob {name}"
     live_object = forecast_input.live_object("CronJob", name)
     if forecast_input.is_deleted("CronJob", name):
         yield Harm(EffectKind.RETURNS, subject, "will be recreated and scheduled again")
-    elif live_object and live_object.spec.suspend:  # it may be what has caused the restore
-        write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=name)
+    elif live_object and live_object.spec.suspend and _was_scheduled(forecast_input, name):
+        write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=name)  # it may be what has caused the restore
         yield Harm(EffectKind.RUNS_AGAIN, subject, "will be resumed, although it is currently suspended", (write,))
-    run = _forgotten_run(forecast_input, cron_job, live_object, seen_s)
-    if run is None:
-        return
-    run_s, sentence = run
-    if _would_repeat(cron_job, run_s, forecast_input.now_s):
-        is_done = _has_ended(forecast_input, name, live_object, run_s)
-        write = ProtectiveWrite(kind=WriteKind.SKIP_RUNS, name=name, argument=format_utc(run_s), is_done=is_done)
-        yield Harm(EffectKind.RUNS_AGAIN, subject, f"{sentence} {write.argument}", (write,))
+
+
+def _was_scheduled(forecast_input: ForecastInput, name: str) -> bool:
+    """Return False in a rollback if the restore has left the CronJob suspended, or has deleted it."""
+    return forecast_input.rolled_back is None or name in forecast_input.rolled_back.cron_jobs
+
+
+def _repetition_harm(forecast_input: ForecastInput, name: str, run: _Run, *, writes_secrets: bool) -> Harm:
+    time = format_utc(run.at_s)
+    what = f"will repeat its run of {time}" if run.is_certain else f"may repeat the run that was due at {time}"
+    if writes_secrets:
+        return Harm(EffectKind.RUNS_AGAIN, f"CronJob {name}", f"{what}, {RENEWS_SECRETS}")
+    is_done = _has_ended(forecast_input, name, forecast_input.live_object("CronJob", name), run.at_s)
+    write = ProtectiveWrite(kind=WriteKind.SKIP_RUNS, name=name, argument=time, is_done=is_done)
+    return Harm(EffectKind.RUNS_AGAIN, f"CronJob {name}", what, (write,))
 
 
 def _has_ended(forecast_input: ForecastInput, name: str, live_object: Outline | None, run_s: int) -> bool:
@@ -73,27 +77,29 @@ def _has_ended(forecast_input: ForecastInput, name: str, live_object: Outline | 
     return has_started and forecast_input.is_deleted("Job", job_name)
 
 
-def _forgotten_run(
-    forecast_input: ForecastInput, cron_job: Outline, live_object: Outline | None, seen_s: int
-) -> tuple[int, str] | None:
-    """Return the time of the last run that the snapshot lacks, and the start of a sentence about it."""
-    ran_s = seen_s
+def _forgotten_run(forecast_input: ForecastInput, traces: JobTraces, name: str, cron_job: Outline) -> _Run | None:
+    """Return the last run that the snapshot lacks. Where nothing shows the runs, the last one that was due counts."""
+    known_s = last_run_s(cron_job)
+    if forecast_input.rolled_back:  # a run that the restore has only skipped has not happened
+        known_s = max(known_s, forecast_input.rolled_back.cron_jobs.get(name, 0))
+    ran_s = traces.last_run_s.get(name, 0)
+    live_object = forecast_input.live_object("CronJob", name)
     if live_object:
         ran_s = max(ran_s, live_object.status.lastScheduleTime.seconds)
-    else:
+    elif _may_have_run_unseen(forecast_input, traces, name):
+        # No controller starts a run once etcd has stopped, so a run that fell due in the outage is still to come.
         due_s = _latest_slot(cron_job, forecast_input.stopped_s or forecast_input.now_s)
-        if due_s and due_s > ran_s:
-            return due_s, "may repeat the run that was due at"
-    has_run = ran_s > _last_run_s(cron_job)
-    if live_object and forecast_input.stopped_s is None and not live_object.spec.suspend:
-        coming_s = _latest_slot(live_object, forecast_input.now_s + UNTIL_STOP_S)
-        if coming_s and coming_s > forecast_input.now_s - UNTIL_STOP_S:
-            if has_run:
-                return coming_s, "will repeat a run; it has run since the snapshot, and is due at"
-            return coming_s, "may repeat the run that is due at"
-    if has_run:
-        return ran_s, "will repeat its run of"
+        if due_s and due_s > max(ran_s, known_s):
+            return _Run(due_s, is_certain=False)
+    if ran_s > known_s:
+        return _Run(ran_s, is_certain=True)
     return None
+
+
+def _may_have_run_unseen(forecast_input: ForecastInput, traces: JobTraces, name: str) -> bool:
+    if not _was_scheduled(forecast_input, name):
+        return False
+    return forecast_input.is_deleted("CronJob", name) or not traces.shows_every_run(name)  # its pods go with it
 
 
 def _would_repeat(cron_job: Outline, run_s: int, now_s: float) -> bool:
@@ -105,9 +111,9 @@ def _would_repeat(cron_job: Outline, run_s: int, now_s: float) -> bool:
     return not (fits_schedule and latest_slot(spec.schedule, spec.timeZone, run_s, now_s))
 
 
-def _last_run_s(cron_job: Outline) -> int:
+def last_run_s(cron_job: Outline) -> int:
     return int(cron_job.status.lastScheduleTime.seconds or cron_job.metadata.creationTimestamp.seconds)
 
 
 def _latest_slot(cron_job: Outline, until_s: float) -> int | None:
-    return latest_slot(cron_job.spec.schedule, cron_job.spec.timeZone, _last_run_s(cron_job), until_s)
+    return latest_slot(cron_job.spec.schedule, cron_job.spec.timeZone, last_run_s(cron_job), until_s)

@@ -54,7 +54,9 @@ def with_earlier_restore(forecast_input: ForecastInput, cost: Cost, open_run: st
         forecast_input = replace(forecast_input, may_be_restored=True)
     if forecast_input.live is None or not forecast_input.may_be_restored:
         return forecast_input
-    return replace(forecast_input, live_note=_describe_lag(forecast_input, cost, open_run) or forecast_input.live_note)
+    if lag := _describe_lag(forecast_input, cost, open_run):
+        return replace(forecast_input, live_note=lag, is_live_outdated=True)
+    return forecast_input
 
 
 def _describe_lag(forecast_input: ForecastInput, cost: Cost, open_run: str | None) -> str | None:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from orchestrator.core.applications.addresses import AddressForecast
 from orchestrator.core.applications.attachments import AttachmentForecast
 from orchestrator.core.applications.configuration import older_configuration
-from orchestrator.core.applications.cron_jobs import UNTIL_STOP_S, cron_job_harms
+from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
@@ -25,8 +25,10 @@ from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.placement import with_placement, without_stranded_pods
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.resizes import resize_harms
+from orchestrator.core.applications.restored_objects import restored_objects
+from orchestrator.core.applications.secret_writers import secret_writers
 from orchestrator.core.applications.services import ServiceForecast, service_harms
-from orchestrator.core.applications.volumes import newer_volumes, volume_harms
+from orchestrator.core.applications.volumes import VOLUME, newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
     SERVING_KINDS,
     Readiness,
@@ -42,12 +44,13 @@ from orchestrator.core.model.applications import (
     EffectKind,
     ProtectiveWrite,
     ReadyWorkload,
+    RestoredObjects,
     WriteKind,
     describe_subject,
 )
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.placement import Placement
-from orchestrator.core.text import format_utc, join_names, pluralize
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.kubernetes.attachments import ATTACHMENT
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, display_kind
@@ -58,12 +61,14 @@ _RANKS = {kind: rank for rank, kind in enumerate(EffectKind)}
 
 @dataclass(frozen=True, slots=True)
 class ApplicationForecast:
-    """What a restore does. ``writes`` protect the applications, and ``gaps`` is what `--protect` cannot protect.
+    """What a restore does. ``writes`` protect the applications, and ``gaps`` is what they cannot protect.
 
     Attributes:
         known_by_node: The UIDs that the restored data binds to each Node, or None if no pod can be read.
         live: The live objects, from which some writes take their values.
         placed: The snapshot with the Nodes and pods that ``placement`` keeps. ``writes`` apply to that.
+        deferred: The writes that keep newer PVs, if the run makes them, and the copy lacks them.
+        is_live_outdated: Whether the live objects are an earlier restore's, with which the hosts have not caught up.
     """
 
     applications: Applications
@@ -79,10 +84,13 @@ class ApplicationForecast:
     errors: tuple[Exception, ...] = ()
     placement: Placement | None = None
     placed: OutlineStore | None = None
+    deferred: tuple[ProtectiveWrite, ...] = ()
+    is_live_outdated: bool = False
 
 
-def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) -> ApplicationForecast:
-    """Return only what needs nothing but the snapshot: which pods may keep running, and which PVs to retain."""
+def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForecast:
+    """Return only what needs no live object: which pods may keep running, and what to hold back."""
+    snapshot = forecast_input.snapshot
     known_by_node: dict[str, list[str]] = {}
     for _, pod in snapshot.items("Pod"):
         known_by_node.setdefault(pod.spec.nodeName, []).append(pod.metadata.uid)
@@ -91,32 +99,41 @@ def no_forecast(snapshot: OutlineStore, reason: str, *, may_edit: bool = False) 
     failures = ForecastFailures([f"{unknown}; {consequence}", UNSEEN_WORKERS])
     if snapshot.names(ATTACHMENT):
         failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
-    writes: list[ProtectiveWrite] = []
-    if may_edit:
-        with failures.examining("PVs"):
-            alone = ForecastInput(snapshot, now_s=0, failures=failures)
-            _, writes = _prevent_by_default(alone, list(volume_harms(alone)))
+    alone = replace(forecast_input, failures=failures)
+    harms: list[Harm] = []
+    writers: Collection[str] = ()
+    with failures.examining("PVs"):
+        harms += volume_harms(alone)
+    with failures.examining("Jobs and CronJobs"):
+        writers = secret_writers(snapshot)
+        harms += cron_job_harms(alone, writers)
+        harms += job_harms(alone, PodGroups(alone), writers)
+    effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in harms])
+    restored = _record(alone, writes, writers)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
-    applications = Applications(unknown=tuple(failures.lines))
+    applications = Applications(effects=tuple(effects), unknown=tuple(failures.lines), restored=restored)
     return ApplicationForecast(applications, known, tuple(writes), errors=tuple(failures.errors.values()))
 
 
-def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> ApplicationForecast:
+def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     failures = ForecastFailures()
     forecast_input = replace(forecast_input, failures=failures)
     with failures.examining("where the pods run"):
-        forecast_input = with_placement(forecast_input, protects=protects)
+        forecast_input = with_placement(forecast_input)
     groups = PodGroups(forecast_input)
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
         doubts = older_configuration(forecast_input, groups)
+    writers: Collection[str] = ()
+    with failures.examining("the roles of CronJobs"):
+        writers = secret_writers(forecast_input.snapshot)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
         *service_harms(endpoints.services),
-        *_find_harms(forecast_input, groups, failures),
+        *_find_harms(forecast_input, groups, writers),
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
-    choice = choose_parking(forecast_input, groups, _written_pods(harms) if protects else ())
+    choice = choose_parking(forecast_input, groups, _written_pods(forecast_input, harms))
     parking, unallocated = _correct_addresses(forecast_input, groups, endpoints.add_to(choice.parking), failures)
     doubts = dict(doubts) | {workload: harm.what for workload, harm in unallocated.items()}
     harms += unallocated.values()
@@ -127,19 +144,15 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         harms += stranded_pod_harms(forecast_input, groups, parked)
         harms += vanished_pod_harms(forecast_input, groups, parked)
     harms.sort(key=_rank)
-    default_writes: list[ProtectiveWrite] = []
-    if forecast_input.may_edit and not protects:
-        harms, default_writes = _prevent_by_default(forecast_input, harms)
-    effects, writes = _prevent(forecast_input, harms, protects=protects)
-    would_help = bool(writes) or forecast_input.skipped_database
-    if not protects:
-        writes = default_writes
-    disks = AttachmentForecast(replace(forecast_input, may_edit=forecast_input.may_edit or protects), writes)
+    effects, writes = _prevent(forecast_input, harms)
+    restored = _record(forecast_input, writes, writers)
+    disks = AttachmentForecast(forecast_input, writes)
     disks.examine(groups, failures)
-    writes += disks.writes
+    writes = list(dict.fromkeys((*writes, *disks.writes)))
+    deferred = [write for write in writes if _is_deferred(forecast_input, write)]
     effects = sorted((*effects, *disks.effects), key=_rank)
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
-    silent_nodes = _silent_nodes(forecast_input)
+    silent_nodes = tuple(sorted(forecast_input.silent_nodes))
     ready = ready_workloads(forecast_input.snapshot, failures)
     volumes = tuple(newer_volumes(forecast_input))
     sidecars = find_sidecars(forecast_input, groups)
@@ -148,19 +161,18 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         unaffected=len(workloads - {effect.subject for effect in effects}),
         ready=(*_with_doubts(ready, doubts), *other_ready_workloads(forecast_input.snapshot, groups, doubts, failures)),
         ready_before=_ready_live_workloads(forecast_input, ready),
-        needs_protection=would_help and not protects,
         silent_nodes=silent_nodes,
         unknown=(*_unknowns(forecast_input, groups, silent_nodes), *disks.unknowns(), *failures.lines),
         moved_disks=tuple(disks.moved),
         unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
+        restored=restored,
     )
-    gaps = tuple(_gaps(forecast_input, harms)) if protects else ()
     known_by_node = _restored_pods(forecast_input, groups, writes)
     return ApplicationForecast(
         applications,
         known_by_node,
-        tuple(dict.fromkeys(writes)),
-        gaps,
+        tuple(write for write in writes if not _is_deferred(forecast_input, write)),
+        tuple(_gaps(forecast_input, harms)),
         forecast_input.live,
         volumes,
         sidecars,
@@ -170,7 +182,23 @@ def forecast_applications(forecast_input: ForecastInput, *, protects: bool) -> A
         errors=tuple(failures.errors.values()),
         placement=forecast_input.placement,
         placed=forecast_input.snapshot,
+        deferred=tuple(deferred),
+        is_live_outdated=forecast_input.is_live_outdated,
     )
+
+
+def _is_deferred(forecast_input: ForecastInput, write: ProtectiveWrite) -> bool:
+    """Only a PV that the snapshot lacks is written late. A controller could bind any other one first."""
+    is_newer_volume = write.is_from_live and write.name not in forecast_input.snapshot.names(VOLUME)
+    return is_newer_volume and forecast_input.defers_newer_objects
+
+
+def _record(
+    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: Collection[str]
+) -> RestoredObjects | None:
+    with forecast_input.failures.examining("Jobs and PVs after this plan"):
+        return restored_objects(forecast_input.snapshot, writes, writers)
+    return None
 
 
 def _rank(effect: Harm | Effect) -> tuple[int, str, str]:
@@ -188,13 +216,13 @@ def _correct_addresses(
     return parking, unallocated
 
 
-def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: ForecastFailures) -> list[Harm]:
+def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: Collection[str]) -> list[Harm]:
     generators = {
         "operators": operator_harms(forecast_input, groups),
         "PVs": volume_harms(forecast_input),
         "objects that are being deleted": deletion_harms(forecast_input),
-        "Jobs": job_harms(forecast_input, groups),
-        "CronJobs": cron_job_harms(forecast_input),
+        "Jobs": job_harms(forecast_input, groups, writers),
+        "CronJobs": cron_job_harms(forecast_input, writers),
         "workloads": workload_harms(forecast_input, groups),
         "resized pods": resize_harms(forecast_input, groups),
         "webhooks": webhook_harms(forecast_input, groups),
@@ -203,7 +231,7 @@ def _find_harms(forecast_input: ForecastInput, groups: PodGroups, failures: Fore
     }
     harms: list[Harm] = []
     for subject, generator in generators.items():
-        with failures.examining(subject):
+        with forecast_input.failures.examining(subject):
             harms += generator
     return [_with_valid_writes(forecast_input, harm) for harm in harms]
 
@@ -214,41 +242,33 @@ def _with_valid_writes(forecast_input: ForecastInput, harm: Harm) -> Harm:
         if not _is_encrypted(forecast_input, harm):
             new_values(harm.writes, forecast_input.snapshot, forecast_input.live)
         return harm
-    fallback = () if harm.default_writes == harm.writes else harm.default_writes
-    return replace(harm, writes=fallback, default_writes=fallback, remains=True)
+    fallback = () if harm.fallback == harm.writes else harm.fallback
+    return replace(harm, writes=fallback, remains=True)
 
 
-def _prevent_by_default(
-    forecast_input: ForecastInput, harms: Sequence[Harm]
-) -> tuple[list[Harm], list[ProtectiveWrite]]:
-    remaining = []
-    writes: list[ProtectiveWrite] = []
-    for harm in harms:
-        if harm.default_writes and not edits_encrypted_value(harm.default_writes, forecast_input.snapshot, None):
-            writes += harm.default_writes
-        else:
-            remaining.append(harm)
-    return remaining, writes
+def _is_allowed(forecast_input: ForecastInput, harm: Harm) -> bool:
+    if harm.kind is EffectKind.RUNS_AGAIN:
+        return forecast_input.scope.protections
+    return forecast_input.scope.corrections
 
 
-def _prevent(
-    forecast_input: ForecastInput, harms: Sequence[Harm], *, protects: bool
-) -> tuple[list[Effect], list[ProtectiveWrite]]:
-    """Return the effects that remain, and the writes that `--protect` makes or would make."""
+def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list[Effect], list[ProtectiveWrite]]:
+    """Return the effects that remain, and the writes that prevent the others."""
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
-        is_writable = bool(harm.writes) and not _is_encrypted(forecast_input, harm)
-        if is_writable:
-            writes += harm.writes
-        is_preventable = is_writable and not harm.remains
-        if not (protects and is_preventable):
-            effects.append(
-                Effect(
-                    kind=harm.kind, subject=harm.subject, what=harm.what, is_preventable=is_preventable, pods=harm.pods
-                )
-            )
-    return effects, writes
+        own_writes = harm.writes
+        is_preventable = bool(own_writes) and not harm.remains
+        if _is_encrypted(forecast_input, harm):
+            is_preventable = False
+            own_writes = () if edits_encrypted_value(harm.fallback, forecast_input.snapshot, None) else harm.fallback
+        if _is_allowed(forecast_input, harm):
+            writes += own_writes
+            if is_preventable:
+                continue
+        effect = Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods)
+        effects.append(effect.model_copy(update={"is_preventable": is_preventable}))
+    return effects, list(dict.fromkeys(writes))
 
 
 def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[ReadyWorkload]:
@@ -257,8 +277,8 @@ def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[R
         yield workload.model_copy(update={"doubt": doubt}) if doubt else workload
 
 
-def _written_pods(harms: Sequence[Harm]) -> set[str]:
-    writes = [write for harm in harms for write in harm.writes]
+def _written_pods(forecast_input: ForecastInput, harms: Sequence[Harm]) -> set[str]:
+    _, writes = _prevent(forecast_input, harms)
     return {write.name for write in writes if WRITTEN_KINDS[write.kind] == "Pod"}
 
 
@@ -282,11 +302,6 @@ def _restored_pods(
     pods = (forecast_input.snapshot.get("Pod", write.name) for write in writes if write.kind is WriteKind.REMOVE_POD)
     removed = {pod.metadata.uid for pod in pods if pod}
     return {node: [uid for uid in uids if uid not in removed] for node, uids in groups.known_by_node.items()}
-
-
-def _silent_nodes(forecast_input: ForecastInput) -> tuple[str, ...]:
-    nodes = {*(forecast_input.live or forecast_input.snapshot).names("Node"), *forecast_input.workers}
-    return tuple(sorted(nodes.difference(forecast_input.pods_by_node)))
 
 
 def _nodes_by_reason(forecast_input: ForecastInput, silent_nodes: Sequence[str]) -> dict[str, list[str]]:
@@ -332,17 +347,11 @@ def _describe_unreadable(forecast_input: ForecastInput) -> str | None:
 
 
 def _gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]:
-    if forecast_input.live is None:
-        yield f"Nodes and PVs created or changed since the snapshot, because {forecast_input.live_note}"
-    elif forecast_input.live_note:
-        yield f"the latest changes, because {forecast_input.live_note}"
+    """Yield what is known, but cannot be edited. What could not be read is among the unknowns."""
     if encrypted := [describe_subject(harm.subject) for harm in harms if _is_encrypted(forecast_input, harm)]:
         yield f"objects that are encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
-    if unreadable := _describe_unreadable(forecast_input):
-        yield unreadable
-    if forecast_input.stopped_s is None:
-        end = format_utc(forecast_input.now_s + UNTIL_STOP_S)
-        yield f"changes made after this plan, such as a CronJob run after {end}"
+    if forecast_input.stopped_s is None and not forecast_input.scope.late_writes:
+        yield "changes made after this plan, such as a CronJob's run or a new PV"
 
 
 def find_sidecars(forecast_input: ForecastInput, groups: PodGroups) -> dict[str, str]:

@@ -6,9 +6,10 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.applications.failures import ForecastFailures
+from orchestrator.core.applications.scope import NO_EDITS, CopyScope, NewerObjects
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
 from orchestrator.core.model.parking import ParkedPod, Parking
 from orchestrator.core.model.placement import Placement
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -24,19 +25,16 @@ class ForecastInput:
     Attributes:
         live: The live objects, or None if no member has them. Newer pods may be missing: the hosts report those.
         live_note: Why ``live`` is None, or why it may lack the last writes.
-        skipped_database: Whether a master has a database that only `--protect` would have read.
         pods_by_node: The pods of each host that has responded.
         snapshot_s: When the snapshot was taken, or 0 if that is unknown.
         workers: The Nodes of the inventory's workers.
         masters: The Nodes of its control plane hosts, even of the lost ones.
         hosts_by_node: The name of each Node's host in the inventory.
-        can_park: Whether kubelet will see the restored data by itself, and the run can release parked pods.
-        may_edit: Whether objects may be edited without `--protect`.
+        scope: What the copy of the snapshot may have.
         listed_nodes: The Nodes of all the inventory's hosts. None stands for every Node.
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
         restarted_nodes: The Nodes on which the run stops even the pods that are in the snapshot.
         restores_volumes: Whether the run has a pause or a hook for the volumes.
-        is_saved: Whether `apply` must repeat the copy, when the live objects will have changed.
         has_member: Whether ``live`` comes from a member, from which the run can read the newer Nodes again.
         placement: What ``snapshot`` already has from the live objects: see `placement`.
         stops_for_volumes: Whether the run stops every pod that has a volume.
@@ -44,6 +42,8 @@ class ForecastInput:
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
         may_be_restored: Whether an earlier restore may have replaced the live data. Then ``live`` does not show which
             pods run, even if it is current.
+        is_live_outdated: Whether the hosts have not caught up with that restore, so that ``live`` proves nothing.
+        rolled_back: In a rollback, what its restore had restored. Only what has happened since counts.
         inherited: The parking of the open run that this restore takes over.
         parked_before: The pods that are parked in the live data. Without ``live``, the pods that may be parked.
     """
@@ -52,7 +52,6 @@ class ForecastInput:
     now_s: float
     live: OutlineStore | None = None
     live_note: str = ""
-    skipped_database: bool = False
     unread_changed_pods: int = 0
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     disks_by_node: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
@@ -60,21 +59,20 @@ class ForecastInput:
     workers: Collection[str] = ()
     masters: Collection[str] = ()
     hosts_by_node: Mapping[str, str] = field(default_factory=dict)
-    can_park: bool = False
-    may_edit: bool = False
+    scope: CopyScope = NO_EDITS
     listed_nodes: Collection[str] | None = None
     lost_nodes: Collection[str] = ()
     restarted_nodes: Collection[str] = ()
     rebooted_nodes: Collection[str] = ()
     restores_volumes: bool = False
-    is_saved: bool = False
     has_member: bool = True
-    is_for_runbook: bool = False
     placement: Placement | None = None
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
     may_be_restored: bool = False
+    is_live_outdated: bool = False
+    rolled_back: RestoredObjects | None = None
     inherited: Parking = field(default_factory=Parking)
     parked_before: tuple[ParkedPod, ...] = ()
     failures: ForecastFailures = field(default_factory=ForecastFailures)
@@ -83,6 +81,20 @@ class ForecastInput:
     def has_current_objects(self) -> bool:
         """Whether ``live`` is certainly complete. If it is not, the hosts may show newer changes."""
         return self.live is not None and not self.live_note
+
+    @property
+    def defers_newer_objects(self) -> bool:
+        return self.scope.newer_objects is NewerObjects.LATE and self.has_member
+
+    @property
+    def silent_nodes(self) -> set[str]:
+        """The Nodes whose hosts were not queried for their pods, or did not respond."""
+        nodes = {*(self.live or self.snapshot).names("Node"), *self.workers}
+        return nodes.difference(self.pods_by_node)
+
+    def is_newer(self, live_object: Outline) -> bool:
+        """Return False for an object that the restore of an older snapshot has recreated, after it had been deleted."""
+        return not self.may_be_restored or live_object.metadata.creationTimestamp.seconds >= self.snapshot_s
 
     def live_object(self, kind: str, name: str) -> Outline | None:
         """Return the live object of that name. Its UID may differ from the snapshot's."""
@@ -141,7 +153,7 @@ class ForecastInput:
 class Harm:
     """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they only reduce it.
 
-    ``default_writes`` prevent it without `--protect`.
+    The ``fallback`` reduces it if the writes cannot be made.
     """
 
     kind: EffectKind
@@ -149,5 +161,5 @@ class Harm:
     what: str
     writes: tuple[ProtectiveWrite, ...] = ()
     remains: bool = False
-    default_writes: tuple[ProtectiveWrite, ...] = ()
+    fallback: tuple[ProtectiveWrite, ...] = ()
     pods: tuple[str, ...] = ()

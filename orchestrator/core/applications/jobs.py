@@ -3,6 +3,19 @@
 kubelet starts a bound pod without consulting the Job controller. So a write that prevents repeated work also deletes
 that work's pods. A pod that may still be working is never deleted, and its Job is not suspended.
 
+A Job that is unfinished in the snapshot gets these edits:
+
+    since then, it                     edit
+    has completed                      its status is copied
+    ... and the volumes are reverted   suspended, because its work may be reverted too
+    has failed                         suspended, because the disaster may be the cause
+    has completed some indexes         those are copied; suspended if the volumes are reverted, or without indexes
+    was suspended                      suspended
+    was deleted                        suspended; deleted if it is a CronJob's run, unless a restore may have done that
+    may have finished                  suspended
+
+A run of a CronJob that writes Secrets is repeated instead: see `secret_writers`.
+
 Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
 
@@ -11,24 +24,34 @@ from __future__ import annotations
 import json
 import re
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from orchestrator.core.applications.cron_jobs import RENEWS_SECRETS
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
+from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import pluralize
-from orchestrator.kubernetes.outlines import Outline, as_document, has_finished, is_terminating, qualified_kind
+from orchestrator.kubernetes.outlines import (
+    Outline,
+    as_document,
+    has_finished,
+    is_terminating,
+    qualified_kind,
+    true_conditions,
+)
 
 _INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
 _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "will repeat the work that it has done since the snapshot"
 
 
-def job_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+def job_harms(forecast_input: ForecastInput, groups: PodGroups, secret_writers: Collection[str]) -> Iterator[Harm]:
+    traces = JobTraces(forecast_input)
     for name, job in forecast_input.snapshot.items("Job"):
         with forecast_input.failures.examining(f"Job {name}"):
             if not (has_finished(job) or is_terminating(job)):
-                yield from _UnfinishedJob(forecast_input, groups, name, job).harms()
+                yield from _UnfinishedJob(forecast_input, groups, traces, name, job).harms(secret_writers)
     with_pods = {name for kind, name in groups.by_workload if kind == "Job"}
     for name in with_pods.union(forecast_input.live.names("Job") if forecast_input.live else ()):
         with forecast_input.failures.examining(f"Job {name}"):
@@ -56,10 +79,21 @@ def _is_active(job: Outline) -> bool:
     return not (has_finished(job) or job.spec.suspend or is_terminating(job))
 
 
+def cron_job_of(name: str, job: Outline) -> str | None:
+    for owner in job.metadata.ownerReferences:
+        if qualified_kind(owner.kind, owner.apiVersion) == "CronJob":
+            return f"{name.partition('/')[0]}/{owner.name}"
+    return None
+
+
 class _UnfinishedJob:
     """A Job that has not finished in the snapshot."""
 
-    def __init__(self, forecast_input: ForecastInput, groups: PodGroups, name: str, job: Outline) -> None:
+    def __init__(
+        self, forecast_input: ForecastInput, groups: PodGroups, traces: JobTraces, name: str, job: Outline
+    ) -> None:
+        self.traces = traces
+        self.cron_job = cron_job_of(name, job)
         self.forecast_input = forecast_input
         self.name = name
         self.job = job
@@ -70,44 +104,81 @@ class _UnfinishedJob:
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
 
-    def harms(self) -> Iterator[Harm]:
+    def harms(self, secret_writers: Collection[str]) -> Iterator[Harm]:
+        if self.job.spec.suspend:
+            yield from self._suspended_harms()
+            return
+        if harm := self._repetition():
+            if self.cron_job in secret_writers:
+                harm = self._harm(f"{harm.what}, {RENEWS_SECRETS}")
+            yield harm
         if self.live_object and has_finished(self.live_object):
-            yield self._finished_harm(self.live_object)
-        elif not self.job.spec.suspend:
-            yield from self._repetition_harms()
-            if any(map(self._is_signalled, self.pods)):
-                what = "will be interrupted by the restore, and may then be marked Complete without having finished"
-                yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
-        elif self.live_object and not self.live_object.spec.suspend:
+            return
+        if self._was_suspended():
+            yield self._harm("will run again, although it is currently suspended", self._hold(is_wanted=True))
+        if any(map(self._is_signalled, self.pods)):
+            what = "will be interrupted by the restore, and may then be marked Complete without having finished"
+            yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
+
+    def _suspended_harms(self) -> Iterator[Harm]:
+        live_object = self.live_object
+        if live_object is None:
+            return
+        if "Complete" in true_conditions(live_object) and not self.forecast_input.restores_volumes:
+            yield self._completed_harm(live_object)
+        elif not live_object.spec.suspend:
             yield self._harm("will be suspended again, and will start over if it is resumed")
 
-    def _finished_harm(self, live_object: Outline) -> Harm:
+    def _repetition(self) -> Harm | None:
+        """Return which work the Job would repeat."""
+        live_object = self.live_object
+        if self.is_gone and self._was_restored():
+            return self._harm("will run again, although it has finished or was deleted", self._end_deleted())
+        if live_object and "Failed" in true_conditions(live_object):
+            return self._harm("will run again, although it has failed", self._hold())
+        if live_object and has_finished(live_object):
+            return self._completed_harm(live_object)
+        if live_object and live_object.status.succeeded > self.job.status.succeeded:
+            if self._can_keep_indexes(live_object) and not self.forecast_input.restores_volumes:
+                return self._harm(_REPEATS, self._keep_indexes(live_object))
+            # A count cannot be copied: nothing says which of the snapshot's pods it includes.
+            return self._harm(_REPEATS, self._hold(is_wanted=self._was_suspended()), remains=True)
+        if not (self.is_gone or self._was_suspended()) and self._may_have_finished():
+            return self._harm("may run again, because it had not finished in the snapshot", self._hold())
+        return None
+
+    def _completed_harm(self, live_object: Outline) -> Harm:
+        what = "will run again, although it has finished"
+        if self.forecast_input.restores_volumes:
+            return self._harm(what, self._hold())
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
-        return self._harm("will run again, although it has finished", [write, *self._removals(self.pods)])
+        return self._harm(what, [write, *self._removals(self.pods)])
 
-    def _repetition_harms(self) -> Iterator[Harm]:
-        live_object = self.live_object
-        if self.is_gone:
-            yield self._harm("will run again, although it has finished or was deleted", self._end_deleted())
-            return
-        has_progressed = live_object is not None and live_object.status.succeeded > self.job.status.succeeded
-        if has_progressed and self._can_keep_indexes(live_object):
-            yield self._harm(_REPEATS, self._keep_indexes(live_object))
-        elif has_progressed:
-            # A count cannot be copied: nothing says which of the snapshot's pods it includes.
-            yield self._harm(_REPEATS, self._hold(), remains=True)
-        if live_object and live_object.spec.suspend:
-            yield self._harm("will run again, although it is currently suspended", self._hold())
-        elif not has_progressed and self._may_have_finished():
-            yield self._harm("may run again, because it had not finished in the snapshot", self._hold())
+    def _was_restored(self) -> bool:
+        """Return False in a rollback if the backup lacked the Job, so that it has not run since."""
+        restored = self.forecast_input.rolled_back
+        return restored is None or self.name in restored.jobs or self.name in restored.suspended_jobs
+
+    def _has_had_time_to_run(self) -> bool:
+        """Return False in a rollback unless the restore has let the Job run."""
+        restored = self.forecast_input.rolled_back
+        return restored is None or self.name in restored.jobs
+
+    def _was_suspended(self) -> bool:
+        """Return whether someone has suspended the Job. A rollback takes back a suspension from its restore."""
+        return bool(self.live_object and self.live_object.spec.suspend) and self._has_had_time_to_run()
 
     def _may_have_finished(self) -> bool:
-        if self.live_object and self.forecast_input.has_current_objects:
+        if not self._has_had_time_to_run() or (self.live_object and self.forecast_input.has_current_objects):
             return False
+        if self.forecast_input.rolled_back:  # the restore has terminated these pods, so only its own ones count
+            return not (self.live_object or self.group.kept or self.group.newer)
+        if self.group.gone:
+            return True
         is_seen_unfinished = self.live_object is not None or bool(self.group.kept)
-        return bool(self.group.gone) or not is_seen_unfinished
+        return not (is_seen_unfinished or self.traces.has_not_started(self.name, self.job, self.cron_job))
 
     def _can_keep_indexes(self, live_object: Outline) -> bool:
         return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions
@@ -121,26 +192,26 @@ class _UnfinishedJob:
 
     def _end_deleted(self) -> list[ProtectiveWrite]:
         # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
-        cron_job = self._cron_job()
-        if not cron_job or self.forecast_input.is_deleted("CronJob", cron_job) or self._may_be_working():
+        forecast_input = self.forecast_input
+        has_cron_job = self._is_cron_job_restored() and not forecast_input.is_deleted("CronJob", self.cron_job or "")
+        if not has_cron_job or forecast_input.may_be_restored or forecast_input.rolled_back or self._may_be_working():
             return self._hold()
         return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
 
-    def _hold(self) -> list[ProtectiveWrite]:
+    def _hold(self, *, is_wanted: bool = False) -> list[ProtectiveWrite]:
+        """Suspend the Job. That ``is_wanted`` if someone has suspended the live one."""
         if self._may_be_working():
             return []
-        writes = [ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=self.name), *self._removals(self.pods)]
-        if cron_job := self._cron_job():  # with `Forbid`, it would wait for the suspended Job
-            writes.append(ProtectiveWrite(kind=WriteKind.FORGET_RUN, name=cron_job, argument=self.job.metadata.uid))
+        awaits_operator = self.cron_job is None and not is_wanted  # a CronJob's next run does the work
+        suspension = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=self.name, awaits_operator=awaits_operator)
+        writes = [suspension, *self._removals(self.pods)]
+        if self.cron_job and self._is_cron_job_restored():  # with `Forbid`, it would wait for the suspended Job
+            uid = self.job.metadata.uid
+            writes.append(ProtectiveWrite(kind=WriteKind.FORGET_RUN, name=self.cron_job, argument=uid))
         return writes
 
-    def _cron_job(self) -> str | None:
-        for owner in self.job.metadata.ownerReferences:
-            name = f"{self.name.partition('/')[0]}/{owner.name}"
-            is_cron_job = qualified_kind(owner.kind, owner.apiVersion) == "CronJob"
-            if is_cron_job and self.forecast_input.snapshot.get("CronJob", name):
-                return name
-        return None
+    def _is_cron_job_restored(self) -> bool:
+        return self.cron_job is not None and self.forecast_input.snapshot.get("CronJob", self.cron_job) is not None
 
     def _removals(self, names: Iterable[str]) -> Iterator[ProtectiveWrite]:
         for name in names:
@@ -149,6 +220,8 @@ class _UnfinishedJob:
                 yield ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name)
 
     def _may_be_working(self) -> bool:
+        if self.live_object and has_finished(self.live_object):
+            return False
         return any(map(self._may_run, self.pods))
 
     def _may_run(self, name: str) -> bool:

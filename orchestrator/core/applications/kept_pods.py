@@ -14,6 +14,7 @@ from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.disk_locations import csi_disk
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_ranges import has_any, pod_cidrs
+from orchestrator.core.applications.scope import NewerObjects
 from orchestrator.core.applications.successors import match_successors
 from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
 from orchestrator.core.text import join_names
@@ -35,15 +36,16 @@ from orchestrator.kubernetes.parked_pods import has_identity
 
 def may_keep_pods(forecast_input: ForecastInput) -> bool:
     """Return whether any pod could stay, whatever the live objects are."""
-    is_excluded = forecast_input.is_for_runbook or forecast_input.may_be_restored or forecast_input.restores_volumes
-    return not (is_excluded or why_no_pods(forecast_input))
+    is_excluded = forecast_input.may_be_restored or forecast_input.restores_volumes
+    return forecast_input.scope.moved_pods and not (is_excluded or why_no_pods(forecast_input))
 
 
 def why_no_pods(forecast_input: ForecastInput) -> str | None:
     if plugins := reverted_network_plugins(forecast_input):
         return f"the records of {join_names(plugins)} are reverted"
-    # Only a run can see to a pod that moves again, and a saved plan cannot repeat a copy with live pods.
-    return "this plan is saved" if forecast_input.is_saved else None
+    if forecast_input.scope.newer_objects is not NewerObjects.AS_THEY_ARE:
+        return "this plan is saved"
+    return None
 
 
 def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str | None]:

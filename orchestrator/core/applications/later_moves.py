@@ -13,6 +13,7 @@ from orchestrator.core.applications.attachments import AttachmentForecast
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
+from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.model.applications import Applications, ProtectiveWrite
 from orchestrator.frozen import canonical_text
@@ -32,11 +33,11 @@ def referenced_keys(store: OutlineStore) -> Iterator[bytes]:
 
 
 def forecast_later_moves(
-    restored: OutlineStore, changes: Values, now_s: float, failures: ForecastFailures, *, may_edit: bool
+    restored: OutlineStore, changes: Values, now_s: float, failures: ForecastFailures, scope: CopyScope
 ) -> tuple[Applications, list[ProtectiveWrite]]:
     """``restored`` has the changed VolumeAttachments, and what they refer to."""
     live = restored.with_changes(changes)
-    forecast_input = ForecastInput(restored, now_s, live, may_edit=may_edit, failures=failures)
+    forecast_input = ForecastInput(restored, now_s, live, scope=scope, failures=failures)
     forecast = AttachmentForecast(forecast_input)
     forecast.examine(PodGroups(forecast_input), failures)
     if restored.unreadable or live.unreadable:

@@ -9,7 +9,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.placement import is_ready, newer_nodes, placement_of, rejoined_nodes
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import uses_live_range
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectKind, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outlines import Outline
 
@@ -48,13 +48,11 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
     omitted = forecast_input.omitted_nodes()
     for name in set(newer_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
-        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, is_from_live=True)
         outside = "; it is not in the inventory, and stays outside the cluster until you restart its kubelet"
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what + outside if name in omitted else what, (write,))
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what + outside if name in omitted else what)
     for name in set(rejoined_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
-        write = ProtectiveWrite(kind=WriteKind.KEEP_NODE, name=name, is_from_live=True)
         reverted = "registered again after the snapshot, and will revert to its old pod CIDR and provider id"
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", reverted, (write,))
+        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", reverted)
 
 
 def _cidr_harms(forecast_input: ForecastInput) -> Iterator[Harm]:

@@ -81,8 +81,6 @@ class ParkingChoice:
     @property
     def parking(self) -> Parking:
         return Parking(
-            keeps_status=True,
-            keeps_gates=True,
             pods=tuple(sorted(self.pods, key=lambda pod: pod.name)),
             grace_s=self.grace_s,
             stopping={host: tuple(sorted(uids)) for host, uids in sorted(self.stopping.items())},
@@ -95,7 +93,7 @@ class ParkingChoice:
 
 
 def choose_parking(forecast_input: ForecastInput, groups: PodGroups, removed: Collection[str]) -> ParkingChoice:
-    """Decide about all pods but the ``removed`` ones, which `--protect` deletes from the copy of the snapshot."""
+    """Decide about all pods but the ``removed`` ones, which the copy of the snapshot lacks."""
     chooser = _Chooser(forecast_input, groups)
     for workload, group in groups.by_workload.items():
         stop_newer = partial(chooser.stop_newer_pods, workload)
@@ -438,7 +436,7 @@ class _Chooser:
         return self._unreachable_workers
 
     def _can_park(self, name: str, pod: Outline, workload: Workload) -> bool:
-        if not self._forecast_input.can_park:
+        if not self._forecast_input.scope.parked_pods:
             return False
         if self._snapshot.value("Pod", name).startswith(ENCRYPTED_PREFIX):  # its plaintext must not reach the masters
             return False

@@ -17,6 +17,7 @@ from orchestrator.core.applications.kept_pods import pods_to_keep, why_no_pods
 from orchestrator.core.applications.parking import ParkingChoice
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import pod_cidrs, uses_live_range
+from orchestrator.core.applications.scope import NewerObjects
 from orchestrator.core.applications.successors import heirs_of_endpoints
 from orchestrator.core.applications.webhooks import irreplaceable_backends
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values, patch_write
@@ -31,16 +32,15 @@ _MAX_DEFERRED_NODES = 250
 _MACHINE_LABEL = re.compile(r"(topology|failure-domain)\..*|((beta|node)\.)?kubernetes\.io/(arch|os|instance-type)")
 
 
-def with_placement(forecast_input: ForecastInput, *, protects: bool) -> ForecastInput:
+def with_placement(forecast_input: ForecastInput) -> ForecastInput:
     """Return the input whose snapshot has the live Nodes, and the pods that have only moved."""
-    if forecast_input.live is None or not (forecast_input.may_edit or protects):
+    if forecast_input.live is None or not forecast_input.scope.corrections:
         return forecast_input
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
     known_names = tuple(rejoined_nodes(forecast_input))
     staying = [*known_names, *newer_nodes(forecast_input)]
-    may_defer = forecast_input.is_saved and forecast_input.has_member and not forecast_input.is_for_runbook
     to_read = forecast_input.live.names("Node") if forecast_input.may_be_restored else staying
-    may_defer = may_defer and len(to_read) <= _MAX_DEFERRED_NODES
+    may_defer = forecast_input.defers_newer_objects and len(to_read) <= _MAX_DEFERRED_NODES
     placement = Placement(
         is_after_restore=forecast_input.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
@@ -49,12 +49,11 @@ def with_placement(forecast_input: ForecastInput, *, protects: bool) -> Forecast
         deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
     )
     edited = _with_writes(replace(forecast_input, placement=placement), _departures(forecast_input, deleted, staying))
-    if not forecast_input.is_saved:
+    if forecast_input.scope.newer_objects is NewerObjects.AS_THEY_ARE:
         edited = _with_writes(edited, _node_writes(edited, staying, WriteKind.CARRY_NODE))
         edited = _with_writes(edited, _machine_labels(edited))
-    elif protects:  # this write drops what keeps changing, and `apply` refuses if the rest has changed
-        rejoined = [name for name in rejoined_nodes(edited) if name not in placement.deferred_nodes]
-        edited = _with_writes(edited, _node_writes(edited, [*rejoined, *newer_nodes(edited)], WriteKind.KEEP_NODE))
+    elif not may_defer:
+        edited = _with_writes(edited, _node_writes(edited, staying, WriteKind.KEEP_NODE))
     return _with_moved_pods(edited)
 
 
@@ -140,10 +139,7 @@ def _is_encrypted(forecast_input: ForecastInput, node: str) -> bool:
 
 def _has_joined(forecast_input: ForecastInput, name: str) -> bool:
     node = forecast_input.live_object("Node", name)
-    if node is None or is_terminating(node):
-        return False
-    # The restore of an older snapshot has brought back Nodes that had left before this one.
-    return not forecast_input.may_be_restored or node.metadata.creationTimestamp.seconds >= forecast_input.snapshot_s
+    return node is not None and not is_terminating(node) and forecast_input.is_newer(node)
 
 
 def _departures(
@@ -157,7 +153,7 @@ def _departures(
         if patch:
             yield patch_write(WriteKind.VACATE_NODE, "Node", name, patch)
         # Unless `services` marks its pods, the node controller must. It does so only when Ready turns from True.
-        if "status" in patch and not forecast_input.can_park:
+        if "status" in patch and not forecast_input.scope.parked_pods:
             ready = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
             yield patch_write(WriteKind.VACATE_NODE, "NodeConditions", name, ready)
 

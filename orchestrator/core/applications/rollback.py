@@ -3,11 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.applications import Applications, Effect, EffectKind, MovedDisk, ReadyWorkload, WriteKind
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    MovedDisk,
+    ReadyWorkload,
+    RestoredObjects,
+    WriteKind,
+)
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
@@ -17,7 +26,14 @@ from orchestrator.core.timeouts import OPTIONAL_COPY_S
 
 _PREPARED_BYTES_PER_S = 20 << 20
 """The old data is copied, checked, read, written and restored, each at the speed of a disk."""
-_RISKS = (EffectKind.DISK_DELETED, EffectKind.DISK_MOVED, EffectKind.DISK_ORPHANED)
+_RISKS = (
+    EffectKind.DISK_DELETED,
+    EffectKind.DISK_MOVED,
+    EffectKind.DISK_UNRESERVED,
+    EffectKind.RUNS_AGAIN,
+    EffectKind.EMPTY_DISK,
+    EffectKind.DISK_ORPHANED,
+)
 
 
 def may_have_stateful_data(restore: Plan) -> bool:
@@ -30,6 +46,14 @@ def may_have_stateful_data(restore: Plan) -> bool:
     return bool(cost.changes(VOLUMES, ChangeKind.CREATED).total)
 
 
+def restored_by(restore: Plan) -> RestoredObjects:
+    """Return what a restore has restored. A plan before format 17 records only its writes."""
+    if restore.applications and restore.applications.restored:
+        return restore.applications.restored
+    retained = [write.name for write in restore.protective_writes if write.old_policy]
+    return RestoredObjects(retained_volumes=tuple(retained))
+
+
 def revision_helps(plain: Plan, restore: Plan, inventory: Inventory) -> bool:
     """Return whether a raised revision is possible, and spares a restart or a Node that the inventory lacks."""
     if restore.bump is None or inventory.policies.bump_revision == "off":
@@ -39,8 +63,22 @@ def revision_helps(plain: Plan, restore: Plan, inventory: Inventory) -> bool:
     return inventory.policies.workers.restart not in (Restart.PODS, Restart.REBOOT)
 
 
+class CopyNeed(NamedTuple):
+    """What a copy could do for a rollback, as far as is known before the old data is read.
+
+    Attributes:
+        for_data: A disk, a primary or a PV may need an edit. Such a copy may take long.
+        for_jobs: A Job or a CronJob may have run since the restore.
+        for_revision: The raised revision would spare restarts.
+    """
+
+    for_data: bool
+    for_jobs: bool
+    for_revision: bool
+
+
 def affordable_bytes(link_s_per_byte: float, uploads: int) -> int:
-    """Return the size of the largest database for which an urgent rollback waits, only to raise the revision."""
+    """Return the size of the largest database for which an urgent rollback waits, if no data depends on it."""
     transfer_s = link_s_per_byte * max(uploads, 1) / 3  # A database compresses to a third.
     return int(OPTIONAL_COPY_S / (transfer_s + 1 / _PREPARED_BYTES_PER_S))
 
@@ -50,7 +88,7 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
     risks = [
         effect.model_copy(update={"is_preventable": False}) for effect in unedited.effects if effect.kind in _RISKS
     ]
-    gaps = [f"cannot protect disks, primaries or PVs, because {obstacle}"] if obstacle else []
+    gaps = [f"cannot protect disks, primaries, PVs or Jobs, because {obstacle}"] if obstacle else []
     gaps += [line for line in unedited.unknown if line not in applications.unknown]
     changes = {
         "effects": (*risks, *applications.effects),
@@ -58,6 +96,11 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
         "moved_disks": unedited.moved_disks,
     }
     return applications.model_copy(update=changes)
+
+
+def with_unknown_jobs(applications: Applications, obstacle: str) -> Applications:
+    line = f"unknown: whether a Job or a CronJob will repeat its work since the restore, because {obstacle}"
+    return applications.model_copy(update={"unknown": (line, *applications.unknown)})
 
 
 def with_doubted_databases(applications: Applications, ready: Sequence[ReadyWorkload]) -> Applications:

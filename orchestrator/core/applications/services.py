@@ -81,7 +81,7 @@ class ServiceForecast:
         for service in self.services:
             nodes[service.name] = tuple(sorted({self._groups.running[uid] for uid in service.newer}))
         parked = {pod.name for pod in parking.pods}
-        unready = tuple(self._unready_writes(parked)) if self._forecast_input.can_park else ()
+        unready = tuple(self._unready_writes(parked)) if self._forecast_input.scope.parked_pods else ()
         return parking.model_copy(update={"unready": unready, "service_nodes": nodes})
 
     def _unready_writes(self, edited: Collection[str]) -> Iterator[ProtectiveWrite]:

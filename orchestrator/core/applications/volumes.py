@@ -32,11 +32,14 @@ def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             if volume := snapshot.get(VOLUME, name):
                 release = _release_reason(snapshot, volume, terminating)
                 for harm in _stored_volume_harms(forecast_input, name, volume, release):
-                    yield replace(harm, default_writes=()) if is_unchanged else harm
+                    # A PV that is stuck now will be just as stuck afterwards.
+                    yield replace(harm, writes=(), fallback=()) if is_unchanged else harm
     for name in forecast_input.created(VOLUME):
         with forecast_input.failures.examining(f"PV {name}"):
             live_object = forecast_input.live_object(VOLUME, name)
-            if live_object and (write := _keep_binding(forecast_input, name, live_object)):
+            if live_object is None or not forecast_input.is_newer(live_object):
+                continue
+            if write := _keep_binding(forecast_input, name, live_object):
                 yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
     if not forecast_input.has_current_objects:
         yield from _mounted_volume_harms(forecast_input)
@@ -92,13 +95,20 @@ def _stored_volume_harms(
         yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
         what = f"will be deleted with the data of PVC {pvc}, because {release}"
-        yield Harm(EffectKind.DISK_DELETED, subject, what, writes, default_writes=_retain(name, volume))
-    elif live_object and _is_reclaimed(volume) and not _is_reclaimed(live_object):
+        yield Harm(EffectKind.DISK_DELETED, subject, what, writes, fallback=_retain(name, volume))
+    elif live_object and _is_reclaimed(volume) and _was_rescued(forecast_input, name, live_object):
         what = "will lose its `Retain` policy, so deleting its PVC will delete its data"
         yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
     elif pvc and (forecast_input.is_deleted(VOLUME, name) or _has_other_disk(forecast_input, name)):
         what = f"will be restored for PVC {pvc}, but {_describe_disk(forecast_input.snapshot, name)} may be gone"
         yield Harm(EffectKind.DISK_MISSING, subject, what)
+
+
+def _was_rescued(forecast_input: ForecastInput, name: str, live_object: Outline) -> bool:
+    """Return whether someone has set `Retain`. A rollback takes back the policy that its restore has set."""
+    if forecast_input.rolled_back and name in forecast_input.rolled_back.retained_volumes:
+        return False
+    return not _is_reclaimed(live_object)
 
 
 def _has_other_disk(forecast_input: ForecastInput, name: str) -> bool:
@@ -158,11 +168,15 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
     """Return the write that copies a live PV into the restored data, or None if its data is not needed."""
     assert forecast_input.live is not None
+    return keep_volume(name, live_object, is_released=_has_lost_pvc(forecast_input.live, live_object))
+
+
+def keep_volume(name: str, live_object: Outline, *, is_released: bool) -> ProtectiveWrite | None:
     pvc = pvc_name(live_object)
     if not pvc:
         return None
     write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(live_object))
-    if not _has_lost_pvc(forecast_input.live, live_object):
+    if not is_released:
         return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": pvc})
     # A released volume stays released. Its PVC's name may belong to another volume by now.
     return None if _is_reclaimed(live_object) else write

@@ -1,4 +1,4 @@
-"""The values that `--protect` writes. The same writes and objects give the same bytes on every laptop."""
+"""The values in the copy of a snapshot. Within a release, the same writes and objects give the same bytes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, as_mapping, patch_object, read_outline
-from orchestrator.kubernetes.parked_pods import parked_pod, parked_pod_without_gates, parked_pod_without_status
+from orchestrator.kubernetes.parked_pods import parked_pod
 
 WRITTEN_KINDS = {
     WriteKind.RETAIN_VOLUME: "PersistentVolume",
@@ -21,8 +21,6 @@ WRITTEN_KINDS = {
     WriteKind.REMOVE_POD: "Pod",
     WriteKind.KEEP_NODE: "Node",
     WriteKind.PARK_POD: "Pod",
-    WriteKind.PARK_WITH_STATUS: "Pod",
-    WriteKind.PARK_WITH_GATES: "Pod",
     WriteKind.FINISH_JOB: "Job",
     WriteKind.KEEP_INDEXES: "Job",
     WriteKind.REMOVE_JOB: "Job",
@@ -39,13 +37,6 @@ WRITTEN_KINDS = {
     WriteKind.YIELD_POD: "Pod",
 }
 REMOVALS = (WriteKind.REMOVE_POD, WriteKind.YIELD_POD, WriteKind.REMOVE_JOB, WriteKind.REMOVE_ATTACHMENT)
-_WRITES_OF_0_6 = (
-    WriteKind.RETAIN_VOLUME,
-    WriteKind.RESERVE_VOLUME,
-    WriteKind.SKIP_RUNS,
-    WriteKind.SUSPEND_JOB,
-    WriteKind.KEEP_NODE,
-)
 _CARRIED_OVER = {
     "metadata": dict.fromkeys(("managedFields", "ownerReferences", "deletionTimestamp", "deletionGracePeriodSeconds")),
     "status": None,
@@ -129,17 +120,13 @@ def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
     if write.kind is WriteKind.RENEW_ATTACHMENT:  # the API server reads JSON, whichever encoding it writes
         return write.argument.encode()
     if write.kind is WriteKind.PARK_POD:
-        return parked_pod_without_status(value, write.argument)
-    if write.kind is WriteKind.PARK_WITH_STATUS:
-        return parked_pod_without_gates(value, write.argument)
-    if write.kind is WriteKind.PARK_WITH_GATES:
         return parked_pod(value, write.argument)
     if write.kind is WriteKind.FINISH_JOB:  # a finished Job has no active pods, and none that wait to be counted
         value = patch_object(kind, value, {"status": None})
     patch = _patch(write, read_outline(kind, value))
     if write.is_from_live:
         patch = {**_CARRIED_OVER, **patch}
-    return patch_object(kind, value, patch, as_of_0_6=write.kind in _WRITES_OF_0_6)
+    return patch_object(kind, value, patch)
 
 
 def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
@@ -160,8 +147,6 @@ def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
             patch = {"status": {"active": [as_document(run) for run in old.status.active if run.uid != write.argument]}}
         case WriteKind.KEEP_NODE if write.argument:
             patch = {"spec": {"podCIDR": None, "podCIDRs": None}}
-        case WriteKind.KEEP_ATTACHMENT:  # the rest of its status lasts as long as the attachment
-            patch = {"status": {"attachError": None, "detachError": None}}
         case WriteKind.MARK_ATTACHED | WriteKind.MARK_DETACHED:
             patch = {"status": _disks(write, old)}
     return patch

@@ -95,7 +95,7 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
     if snapshot.nodes and new:
         what = f"the snapshot has no Node for {join_names(new)}: these machines are newer, or have other names"
         remedy = (
-            "a restore keeps newer Nodes if it can read the live objects, unless `policies.pods.park` is false; "
+            "a restore keeps newer Nodes if it can read the live objects; "
             "otherwise their kubelets register again when they restart"
         )
         yield warn(Check.OTHER_NODES, "", what, remedy)

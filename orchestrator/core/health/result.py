@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from orchestrator.core.model.applications import MovedDisk
+from orchestrator.core.model.applications import MovedDisk, ProtectiveWrite
 from orchestrator.frozen import Frozen
 
 
@@ -13,6 +13,7 @@ class MissingWorkload(Frozen):
         ready: The number of its pods that are confirmed to run and to be ready.
         reason: What is wrong with one of the other pods, for people.
         pod: The name of that pod, or null if it does not exist.
+        is_failing: Whether it was ready in the restored data, and is known to fail now, instead of being slow.
     """
 
     kind: str
@@ -22,6 +23,7 @@ class MissingWorkload(Frozen):
     expected: int
     reason: str
     pod: str | None = None
+    is_failing: bool = False
 
 
 class FailingWebhook(Frozen):
@@ -51,6 +53,10 @@ class ApplicationHealth(Frozen):
         disks: The moved disks that need a repair.
         dead_disk_nodes: The Nodes that have pods with a PVC, and whose kubelets do not renew their leases.
         later_writes: What the run has changed beyond the plan's steps, for people.
+        later_protections: Its writes to the Jobs, CronJobs and PVs that changed after the plan.
+        unprotected: What changed after the plan and could not be protected, in sentences.
+        released: The fenced databases and the suspended Jobs that the operator has since released or deleted.
+        blind_nodes: The Nodes whose kubelets run, but miss every change until they are rebooted.
     """
 
     back: int = 0
@@ -63,6 +69,10 @@ class ApplicationHealth(Frozen):
     disks: tuple[MovedDisk, ...] = ()
     dead_disk_nodes: tuple[str, ...] = ()
     later_writes: tuple[str, ...] = ()
+    later_protections: tuple[ProtectiveWrite, ...] = ()
+    unprotected: tuple[str, ...] = ()
+    released: tuple[str, ...] = ()
+    blind_nodes: tuple[str, ...] = ()
 
     @property
     def total(self) -> int:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
 
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
@@ -67,9 +67,13 @@ class Shortfall:
 
 @dataclass(frozen=True, slots=True, order=True)
 class _Verdict:
+    """A pod ``is_failing`` if it is broken itself, and ``is_stranded`` if no Node can run it."""
+
     outlook: PodOutlook
     reason: str
     pod: str = ""
+    is_failing: bool = False
+    is_stranded: bool = False
 
 
 def ready_workloads(plan: Plan) -> Sequence[ReadyWorkload]:
@@ -132,7 +136,10 @@ def find_shortfalls(
     verdicts = defaultdict(list)
     for pod in pods:
         outlook, reason = _evaluate_pod(pod, hosts, progress_s)
-        verdicts[pod.workload].append(_Verdict(outlook, f"pod {pod.name} {reason}", pod.name))
+        verdict = _Verdict(outlook, f"pod {pod.name} {reason}", pod.name)
+        if outlook is not PodOutlook.READY:
+            verdict = replace(verdict, is_failing=_is_failing(pod, hosts), is_stranded=_is_stranded(pod, hosts))
+        verdicts[pod.workload].append(verdict)
     shortfalls = {}
     for key, count in expected.items():
         if shortfall := _evaluate_workload(key, count, live.get(key), verdicts[key]):
@@ -144,14 +151,16 @@ def find_shortfalls(
     return shortfalls
 
 
-def summarize(total: int, shortfalls: Iterable[Shortfall]) -> ApplicationHealth:
+def summarize(total: int, shortfalls: Iterable[Shortfall], *, counts_failures: bool = True) -> ApplicationHealth:
     not_back = []
     unconfirmed = []
     for shortfall in shortfalls:
         if shortfall.outlooks <= {PodOutlook.UNKNOWN, PodOutlook.UNREPORTED}:
             unconfirmed.append(shortfall.workload)
-        else:
+        elif counts_failures:
             not_back.append(shortfall.workload)
+        else:
+            not_back.append(shortfall.workload.model_copy(update={"is_failing": False}))
     not_back.sort(key=lambda workload: workload.ready > 0)  # workloads without any ready pod come first
     back = total - len(not_back) - len(unconfirmed)
     return ApplicationHealth(back=back, not_back=tuple(not_back), unconfirmed=tuple(unconfirmed))
@@ -169,15 +178,44 @@ def _evaluate_workload(
         ready = len(best) - len(lacking)
         if absent := expected - len(best):
             reason = workload.failure or f"its controller has not created {pluralize(absent, 'pod')}"
-            lacking.append(_Verdict(PodOutlook.BLOCKED, reason))
+            lacking.append(_Verdict(PodOutlook.BLOCKED, reason, is_failing=workload.failure is not None))
     if not lacking:
         return None
     # A pod that exists says more than an absent one: a StatefulSet creates a pod only when the previous one is ready.
     cause = min(lacking, key=lambda pod: pod.outlook is PodOutlook.UNKNOWN)
+    # An autoscaler may yet bring a Node for the further pods of a workload that serves.
+    is_failing = any(pod.is_failing for pod in lacking) or (not ready and any(pod.is_stranded for pod in lacking))
     missing = MissingWorkload(
-        **key._asdict(), ready=ready, expected=expected, reason=cause.reason, pod=cause.pod or None
+        **key._asdict(),
+        ready=ready,
+        expected=expected,
+        reason=cause.reason,
+        pod=cause.pod or None,
+        is_failing=is_failing,
     )
     return Shortfall(missing, frozenset(pod.outlook for pod in lacking))
+
+
+def _is_failing(pod: LivePod, hosts: Hosts) -> bool:
+    if pod.node in hosts.dead_nodes or pod.is_terminating:  # its status is old, or no longer matters
+        return False
+    has_started = any(container.started_s for container in pod.containers)
+    if not has_started and not hosts.stuck_claims.isdisjoint(pod.claims):
+        return True
+    return any(container.obstacle or _keeps_crashing(container, hosts) for container in pod.containers)
+
+
+def _keeps_crashing(container: LiveContainer, hosts: Hosts) -> bool:
+    if container.crash is None or container.started_s is not None:
+        return False
+    return container.restarts >= _REPEATED_RESTARTS and container.crash.started_s > hosts.restored_s
+
+
+def _is_stranded(pod: LivePod, hosts: Hosts) -> bool:
+    """Other controllers replace the pods of a dead Node by themselves."""
+    if pod.node in hosts.dead_nodes:
+        return pod.workload is not None and pod.workload.kind == "StatefulSet"
+    return not pod.node and not pod.is_parked and pod.unscheduled is not None
 
 
 def _evaluate_pod(pod: LivePod, hosts: Hosts, progress_s: float) -> tuple[PodOutlook, str]:

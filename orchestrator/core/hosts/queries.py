@@ -127,16 +127,31 @@ def decompress_output(output: memoryview, max_bytes: int) -> Iterator[bytes]:
     Plain output, from a host without gzip, is passed through.
     Raises ``ResponseError`` if the output is damaged or expands to more than ``max_bytes``.
     """
-    is_compressed, decompressor, done_bytes = output[:2] == _GZIP_MAGIC, zlib.decompressobj(_GZIP_WINDOW), 0
-    for start in range(0, len(output), _CHUNK_BYTES):
-        chunk = output[start : start + _CHUNK_BYTES]
-        try:
-            piece = decompressor.decompress(chunk) if is_compressed else bytes(chunk)
-        except zlib.error as error:
-            raise ResponseError("its response is damaged: it cannot be decompressed") from error
-        done_bytes += len(piece)
-        if done_bytes > max_bytes:
-            raise ResponseError(f"its response has more than {max_bytes >> 20} MiB")
-        yield piece
-        if decompressor.eof:
-            return
+    decompressor = OutputDecompressor(max_bytes)
+    yield from decompressor.feed(output)
+
+
+class OutputDecompressor:
+    """Does the work of `decompress_output` for output that arrives in parts."""
+
+    def __init__(self, max_bytes: int) -> None:
+        self._max_bytes = max_bytes
+        self._done_bytes = 0
+        self._is_compressed: bool | None = None
+        self._zlib = zlib.decompressobj(_GZIP_WINDOW)
+
+    def feed(self, part: memoryview) -> Iterator[bytes]:
+        if self._is_compressed is None:
+            self._is_compressed = part[:2] == _GZIP_MAGIC
+        for start in range(0, len(part), _CHUNK_BYTES):
+            if self._zlib.eof:
+                return
+            chunk = part[start : start + _CHUNK_BYTES]
+            try:
+                piece = self._zlib.decompress(chunk) if self._is_compressed else bytes(chunk)
+            except zlib.error as error:
+                raise ResponseError("its response is damaged: it cannot be decompressed") from error
+            self._done_bytes += len(piece)
+            if self._done_bytes > self._max_bytes:
+                raise ResponseError(f"its response has more than {self._max_bytes >> 20} MiB")
+            yield piece

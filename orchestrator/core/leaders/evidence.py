@@ -98,6 +98,22 @@ class LeaderEvidence:
         names = {name for name, server in self.servers_of(leader).items() if server and server.timeline == timeline}
         return names | {leader.recorded} if leader.recorded else names
 
+    def is_disputed(self, leader: Leader) -> bool:
+        """Return whether the evidence names a leader, although `compare_leader` has found none."""
+        roles = [server.role for server in self.servers_of(leader).values() if server]
+        if ServerRole.PRIMARY in roles or sum(role in _FORMER_PRIMARY for role in roles) > 1:
+            return True
+        live = read_record(self.live, leader)
+        return self.is_current and live is not None and bool(live.leader)
+
+    def contradicts(self, leader: Leader, record: LeaderRecord) -> bool:
+        """Return whether a host shows that the record's leader has lost its role."""
+        servers = self.servers_of(leader)
+        own = servers.get(record.leader)
+        if own and own.role is ServerRole.REPLICA:
+            return True
+        return not _is_credible(record, servers)
+
     def timeline_of(self, leader: Leader) -> int:
         live = read_record(self.live, leader)
         return max(_highest_timeline(self.servers_of(leader)), live.timeline if live else 0)

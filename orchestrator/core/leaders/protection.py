@@ -7,13 +7,14 @@ from dataclasses import dataclass, field, replace
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
+from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.writes import edits_encrypted_value, new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.hosts.postgres import ServerRole
 from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.leaders.table import SYSTEMS, find_leaders, read_record, record_objects
-from orchestrator.core.leaders.wording import describe_leader, is_preventable, with_leaders
+from orchestrator.core.leaders.wording import describe_leader, with_leaders
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
@@ -30,30 +31,37 @@ _Protected = tuple[Leader, Sequence[ProtectiveWrite]]
 
 @dataclass(frozen=True, slots=True)
 class LeaderPlanner:
-    """Decides for each leader. It may make three kinds of edits.
+    """Decides for each leader.
+
+    A database whose objects can be edited gets these actions:
+
+        its actual primary                              action     the restore
+        is known, and the snapshot has its pod and PV   kept       runs
+        is not shown by anything                        fenced     runs
+        ... but the live record is the snapshot's       none       runs; the result calls it unconfirmed
+        is disputed, or the snapshot lacks it           fenced     is refused until `--override leader-changed`
+
+    `--no-protect` drops the fences, and a single instance never gets one: it has no replica that could be promoted.
 
     Attributes:
-        keeps: Whether to write a changed leader's record.
-        delays: Whether to delay a failover.
-        fences: Whether to fence a database whose leader is unknown.
         parked: The Node of each parked pod. It is empty if the run deletes the pod.
     """
 
     snapshot: OutlineStore
     evidence: LeaderEvidence
-    keeps: bool
-    delays: bool
-    fences: bool
+    scope: CopyScope
     reverts_volumes: bool = False
     parked: Mapping[str, str] = field(default_factory=dict)
     left_nodes: Collection[str] = ()
     live: OutlineStore | None = None
+    is_live_outdated: bool = False
 
     def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
         failures = ForecastFailures()
         parked = {pod.name: pod.node for pod in forecast.parking.pods} if forecast.parking else {}
         parked |= dict.fromkeys(forecast.placement.written(WriteKind.REMOVE_POD) if forecast.placement else (), "")
         planner = replace(self, parked=parked, left_nodes=forecast.left_nodes, live=forecast.live)
+        planner = replace(planner, is_live_outdated=forecast.is_live_outdated)
         decided = []
         writes: list[ProtectiveWrite] = []
         for found in find_leaders(self.snapshot, failures):
@@ -67,9 +75,7 @@ class LeaderPlanner:
                     failures.lines.append(f"cannot protect {leader.subject}, because {reason}; {risk}")
             decided.append(leader)
         applications = with_leaders(forecast.applications, decided)
-        needs_protection = applications.needs_protection or any(map(is_preventable, decided))
-        changes = {"needs_protection": needs_protection, "unknown": (*applications.unknown, *failures.lines)}
-        applications = applications.model_copy(update=changes)
+        applications = applications.model_copy(update={"unknown": (*applications.unknown, *failures.lines)})
         errors = (*forecast.errors, *failures.errors.values())
         return replace(forecast, applications=applications, writes=(*writes, *forecast.writes), errors=errors)
 
@@ -114,19 +120,40 @@ class LeaderPlanner:
             new_values(writes, self.snapshot, None)
         except ObjectError:
             return _with(leader, obstacle="its objects cannot be read"), ()
-        allowed = {LeaderAction.KEPT: self.keeps, LeaderAction.NONE: self.delays, LeaderAction.FENCED: self.fences}
-        is_still_electing = not record.leader and self._has_same_records(leader)
-        if is_still_electing and not self.fences:
+        if not record.leader and self._has_same_records(leader):  # its election is stuck, with or without a restore
             return leader, ()
-        if allowed[protected.action]:
+        if protected.action is LeaderAction.FENCED:
+            return self._fence(leader, writes)
+        if self.scope.corrections:
             return protected, writes
-        if protected.action is LeaderAction.FENCED and leader.state is LeaderState.UNCHANGED:
+        return leader, ()
+
+    def _fence(self, leader: Leader, writes: Sequence[ProtectiveWrite]) -> _Protected:
+        if len(leader.instances) == 1:
+            return leader, ()
+        if not leader.actual and self.evidence.is_disputed(leader):
+            leader = _with(leader, is_disputed=True)
+        elif leader.state is LeaderState.UNKNOWN and self._is_confirmed_by_record(leader):
+            return leader, ()
+        if self.scope.protections:
+            return _with(leader, action=LeaderAction.FENCED), writes
+        if leader.state is LeaderState.UNCHANGED:
             return _with(leader, state=LeaderState.UNKNOWN), ()  # it is gone, and its successor may lag
         return leader, ()
 
+    def _live_record(self, leader: Leader) -> LeaderRecord | None:
+        """Trust even a member without a quorum, as long as no host contradicts it."""
+        return None if self.is_live_outdated else read_record(self.evidence.live, leader)
+
+    def _is_confirmed_by_record(self, leader: Leader) -> bool:
+        live = self._live_record(leader)
+        return live is not None and live.leader == leader.restored and not self.evidence.contradicts(leader, live)
+
     def _has_same_records(self, leader: Leader) -> bool:
         live = self.evidence.live
-        if live is None or not self.evidence.is_current:
+        if live is None or self.is_live_outdated:
+            return False
+        if leader.actual and not self.evidence.is_current:  # the hosts show how the election has ended
             return False
         return all(live.value(*place) == self.snapshot.value(*place) for place in record_objects([leader]))
 
@@ -141,9 +168,7 @@ class LeaderPlanner:
         return leader
 
     def _protect(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
-        live = read_record(self.evidence.live, leader)
-        if not self.evidence.is_current or leader.recorded != leader.actual:
-            live = None
+        live = self._live_record(leader) if leader.recorded == leader.actual else None
         # If the leader does not return, Patroni promotes the snapshot's synchronous standby, which may lag.
         may_fail_over = bool(record.synchronous) and not self._pods_named(leader, leader.actual)
         has_unknown_standby = may_fail_over and live is None
@@ -228,20 +253,23 @@ def _with(leader: Leader, **changes: object) -> Leader:
     return leader.model_copy(update=changes)
 
 
-def endangered(leaders: Sequence[Leader]) -> list[Leader]:
-    """Return the databases whose leader has changed, and whose last writes nothing protects."""
-    changed = [leader for leader in leaders if leader.is_database and leader.state is LeaderState.CHANGED]
-    return [leader for leader in changed if leader.action is LeaderAction.NONE or leader.obstacle]
+def is_endangered(leader: Leader) -> bool:
+    """Return whether a database's last writes are at stake, and only the operator can say where they are."""
+    if leader.is_disputed:
+        return True
+    has_changed = leader.is_database and leader.state is LeaderState.CHANGED
+    return has_changed and (leader.action is LeaderAction.NONE or leader.obstacle is not None)
 
 
-def check_leaders(leaders: Sequence[Leader]) -> Iterator[Finding]:
-    override = "--override leader-changed"
-    if any(leader.action is LeaderAction.KEPT for leader in leaders):  # the override alone would not keep those
-        override = f"--protect {override}"
-    for leader in sorted(endangered(leaders), key=is_preventable):
-        remedy = f"use a later snapshot, or switch back first; {override} accepts the risk"
-        if is_preventable(leader):
-            remedy = "--protect prevents this"
+def check_leaders(leaders: Sequence[Leader], *, is_rollback: bool = False) -> Iterator[Finding]:
+    """Yield the blockers. A rollback is the way back, so only a fence that nobody expects can block it."""
+    for leader in filter(is_endangered, leaders):
+        is_fenced = leader.action is LeaderAction.FENCED
+        if is_rollback and not is_fenced:
+            continue
+        cure = "switch back first" if is_rollback else "use a later snapshot, or switch back first"
+        outcome = "fences it" if is_fenced else "accepts the risk"
+        remedy = f"{cure}; --override leader-changed {outcome}"
         yield block(Check.LEADER_CHANGED, "", f"{leader.subject} {describe_leader(leader)}", remedy, can_override=True)
 
 
@@ -253,7 +281,7 @@ def leaders_to_recheck(plan: Plan) -> list[Leader]:
     leaders = [leader for leader in databases if leader.recorded is not None or leader.actual]
     leaders = [leader for leader in leaders if leader.action in (LeaderAction.NONE, LeaderAction.KEPT)]
     if Check.LEADER_CHANGED in plan.overrides:
-        return [leader for leader in leaders if plan.protection and not leader.obstacle]
+        return [leader for leader in leaders if not (leader.obstacle or is_endangered(leader))]
     return leaders
 
 
@@ -278,4 +306,6 @@ def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) 
         record = LeaderRecord(leader.recorded or "")
         compared = compare_leader(leader, record, evidence.without_leftovers(leader, record, unready=()))
         action = leader.action if leader.action is LeaderAction.REVERTED else LeaderAction.NONE
-        yield _with(compared, action=action, obstacle=None, old_failover_delay_s=None, must_restart=False)
+        yield _with(
+            compared, action=action, obstacle=None, is_disputed=False, old_failover_delay_s=None, must_restart=False
+        )

@@ -29,10 +29,6 @@ _RESTART = (
 )
 
 
-def is_preventable(leader: Leader) -> bool:
-    return leader.is_at_risk and not leader.obstacle
-
-
 def describe_leader(leader: Leader) -> str:
     """Return the rest of a sentence that starts with the database."""
     if leader.must_restart:
@@ -47,6 +43,8 @@ def _describe_state(leader: Leader) -> str:
         if leader.action is not LeaderAction.FENCED:
             return state
         state += ", which is not on any reachable host"
+    elif leader.is_disputed:
+        state = f"may have changed its {system.noun}: the hosts and the live objects disagree"
     elif leader.state is LeaderState.UNKNOWN:
         state = f"may have changed its {system.noun} (unknown)"
     elif leader.actual == leader.restored:
@@ -82,11 +80,10 @@ def leader_effects(leaders: Sequence[Leader], *, is_rollback: bool = False) -> l
     for (system, description), group in groups.items():
         first = group[0]
         what = description if len(group) == 1 else f"each {description}"
-        if is_rollback and is_preventable(first) and first.state is LeaderState.CHANGED:
+        if is_rollback and first.is_at_risk and not first.obstacle and first.state is LeaderState.CHANGED:
             what += "; switch it back before the rollback"
         subject = f"{system} {join_names([leader.name for leader in group])}"
-        can_protect = is_preventable(first) and not is_rollback
-        effects.append(Effect(kind=EFFECT_KINDS[first.state], subject=subject, what=what, is_preventable=can_protect))
+        effects.append(Effect(kind=EFFECT_KINDS[first.state], subject=subject, what=what))
     return effects
 
 

@@ -1,4 +1,4 @@
-"""What a restore does to the applications, and what `--protect` writes to prevent it. Plans store both."""
+"""What a restore does to the applications, and what it writes to prevent that. Plans store both."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Effect(Frozen):
     Attributes:
         subject: The object, such as `StatefulSet shop/db`.
         what: The description, which continues the sentence that ``subject`` begins.
-        is_preventable: Whether `--protect` prevents it.
+        is_preventable: Whether it happens only because of `--no-protect`.
         pods: The pods that the operator must recreate.
     """
 
@@ -151,19 +151,44 @@ class MovedDisk(Frozen):
         return bool(self.unrecorded) and not self.stale
 
 
+class RestoredObjects(Frozen):
+    """The state in which a run restores Jobs, CronJobs and PVs. Whatever differs from it has happened since.
+
+    Attributes:
+        jobs: The Jobs that will run, as `NAMESPACE/NAME`.
+        suspended_jobs: The other unfinished Jobs.
+        cron_jobs: For each CronJob that is not suspended, the Unix time up to which its runs count as done.
+        secret_writers: The CronJobs that repeat their runs on purpose, because they may write Secrets.
+        retained_volumes: The PVs to which the run gives the reclaim policy `Retain`.
+        free_volumes: The PVs that any PVC may bind.
+    """
+
+    jobs: tuple[str, ...] = ()
+    suspended_jobs: tuple[str, ...] = ()
+    cron_jobs: dict[str, int] = Field(default_factory=dict)
+    secret_writers: tuple[str, ...] = ()
+    retained_volumes: tuple[str, ...] = ()
+    free_volumes: tuple[str, ...] = ()
+
+    @property
+    def has_work(self) -> bool:
+        """Whether a Job may run on the restored data."""
+        return bool(self.jobs or self.suspended_jobs or self.cron_jobs)
+
+
 class Applications(Frozen):
     """What a restore does to the applications.
 
     Attributes:
-        effects: What happens, worst first. Effects that `--protect` prevents in this plan are omitted.
+        effects: What happens, worst first. Effects that the plan prevents are omitted.
         unaffected: The number of workloads in the snapshot for which no effect was found.
         silent_nodes: The Nodes whose hosts were not queried for their pods, or did not respond.
         unknown: What could not be examined, in sentences.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
-        needs_protection: Whether the plan lacks `--protect`, and that option would help.
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
         unreachable_disk_nodes: The lost or unreachable Nodes that keep their VolumeAttachments.
+        restored: The Jobs, CronJobs and PVs as the run restores them. Null before format 17, and in a plain rollback.
     """
 
     effects: tuple[Effect, ...] = ()
@@ -172,10 +197,10 @@ class Applications(Frozen):
     unknown: tuple[str, ...] = ()
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
-    needs_protection: bool = False
     leaders: tuple[Leader, ...] | None = None
     moved_disks: tuple[MovedDisk, ...] = ()
     unreachable_disk_nodes: tuple[str, ...] = ()
+    restored: RestoredObjects | None = None
 
     def after_rollback(self) -> Applications:
         """Return the effects of the rollback, which also restores the Jobs whose pods the restore terminated."""
@@ -200,7 +225,7 @@ class WriteKind(StrEnum):
     REMOVE_JOB = "remove-job"
     FORGET_RUN = "forget-run"
     SUSPEND_CRON_JOB = "suspend-cron-job"
-    KEEP_ATTACHMENT = "keep-attachment"
+    KEEP_ATTACHMENT = "keep-attachment"  # only plans before format 12 have it
     REMOVE_ATTACHMENT = "remove-attachment"
     MARK_ATTACHED = "mark-attached"
     MARK_DETACHED = "mark-detached"
@@ -209,9 +234,7 @@ class WriteKind(StrEnum):
     FENCE_DATABASE = "fence-database"
     MARK_UNREADY = "mark-unready"
     CORRECT_ADDRESS = "correct-address"
-    PARK_WITH_STATUS = "park-with-status"
     RENEW_ATTACHMENT = "renew-attachment"
-    PARK_WITH_GATES = "park-with-gates"
     CARRY_NODE = "carry-node"
     CARRY_CSI_NODE = "carry-csi-node"
     CARRY_POD = "carry-pod"
@@ -222,7 +245,7 @@ class WriteKind(StrEnum):
 
 
 class ProtectiveWrite(Frozen):
-    """One write of `--protect`. Objects may contain secrets, so this only describes how to derive the new value.
+    """One edit of the restored data. Objects may contain secrets, so this only describes how to derive the value.
 
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
@@ -234,6 +257,7 @@ class ProtectiveWrite(Frozen):
         old_policy: The reclaim policy that a PV would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have finished.
         outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
+        awaits_operator: Whether a Job stays suspended only because the run cannot tell if its work is done.
     """
 
     kind: WriteKind
@@ -243,21 +267,43 @@ class ProtectiveWrite(Frozen):
     old_policy: str = ""
     is_done: bool = False
     outline: str = ""
+    awaits_operator: bool = False
 
 
 class Protection(Frozen):
-    """The writes that `--protect` has added to a copy of the snapshot. The plan's `snapshot` describes that copy.
+    """The writes that protect the applications in a copy of the snapshot. The plan's `snapshot` describes that copy.
 
     Attributes:
         base_sha256: The hash of the file without the writes.
+        deferred: The writes of a saved plan that keep newer PVs. The run makes them before the controllers start.
         gaps: What could not be protected, in sentences.
+        is_reduced: Whether `--no-protect` has dropped the edits of Jobs and CronJobs, and the fences.
     """
 
     base_sha256: str
     writes: tuple[ProtectiveWrite, ...] = ()
+    deferred: tuple[ProtectiveWrite, ...] = ()
     gaps: tuple[str, ...] = ()
+    is_reduced: bool = False
+
+
+JOB_WRITES = (
+    WriteKind.FINISH_JOB,
+    WriteKind.KEEP_INDEXES,
+    WriteKind.SUSPEND_JOB,
+    WriteKind.REMOVE_JOB,
+    WriteKind.REMOVE_POD,
+    WriteKind.SKIP_RUNS,
+    WriteKind.SUSPEND_CRON_JOB,
+    WriteKind.FORGET_RUN,
+)
+"""The protective writes that keep a Job or a CronJob from repeating its work."""
 
 
 def needs_copy(protections: Iterable[ProtectiveWrite]) -> bool:
     """Return whether a rollback must edit a disk, a primary or a PV. A restarting primary alone keeps its record."""
-    return any(write.kind is not WriteKind.DELAY_FAILOVER for write in protections)
+    return any(write.kind not in (WriteKind.DELAY_FAILOVER, *JOB_WRITES) for write in protections)
+
+
+def holds_back_jobs(protections: Iterable[ProtectiveWrite]) -> bool:
+    return any(write.kind in JOB_WRITES for write in protections)

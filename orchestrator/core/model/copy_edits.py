@@ -1,4 +1,4 @@
-"""The order in which the copy of a snapshot is edited. `resume` must get the same bytes, so it never changes."""
+"""The order in which the copy of a snapshot is edited."""
 
 from __future__ import annotations
 
@@ -17,14 +17,7 @@ def ordered_writes(
     return (
         *(placement.writes if placement else ()),
         *protections,
-        *_parking_writes(parking),
+        *(ProtectiveWrite(kind=WriteKind.PARK_POD, name=pod.name, argument=pod.node) for pod in parking.pods),
         *parking.unready,
         *parking.addresses,
     )
-
-
-def _parking_writes(parking: Parking) -> list[ProtectiveWrite]:
-    kind = WriteKind.PARK_WITH_STATUS if parking.keeps_status else WriteKind.PARK_POD
-    if parking.keeps_gates:
-        kind = WriteKind.PARK_WITH_GATES
-    return [ProtectiveWrite(kind=kind, name=pod.name, argument=pod.node) for pod in parking.pods]

@@ -45,6 +45,7 @@ class Leader(Frozen):
         instances: The names of the database's pods in the snapshot.
         workloads: The controllers of those pods, as `KIND/NAME`.
         obstacle: Why the actual leader cannot be kept, as text for the operator.
+        is_disputed: Whether the hosts and the live objects name different leaders.
         old_failover_delay_s: The snapshot's `spec.failoverDelay`, if the restore has raised it.
         must_restart: Whether the leader's pod must start again.
         is_standby: Whether the database replicates another site. Null if the plan does not record that.
@@ -62,6 +63,7 @@ class Leader(Frozen):
     instances: tuple[str, ...] = ()
     workloads: tuple[str, ...] = ()
     obstacle: str | None = None
+    is_disputed: bool = False
     old_failover_delay_s: int | None = None
     must_restart: bool = False
     is_standby: bool | None = None

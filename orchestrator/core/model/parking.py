@@ -57,11 +57,11 @@ class Parking(Frozen):
         unready: The writes that remove terminated stateless pods from their Services, until they have started again.
         service_nodes: For a rollback: the Nodes that ran the newer pods of each Service.
         addresses: The writes that give pods and their endpoints the addresses that the hosts report.
-        keeps_status: Whether a parked pod keeps the fields of its status that kubelet does not own.
-        keeps_gates: Whether it also keeps the conditions of its readiness gates.
         attachments: The number of live VolumeAttachments, if disks could still move after the plan.
         disk_nodes: The Nodes from which the run must detach a disk. They restart first, which registers their driver.
         nodes_since: The revision after which the run keeps the Nodes that join, if it does.
+        volumes_since: The same for the PVs that are created.
+        jobs_since: The revision after which the run records the work of Jobs and CronJobs, if it does.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -79,12 +79,13 @@ class Parking(Frozen):
     unready: tuple[ProtectiveWrite, ...] = ()
     service_nodes: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     addresses: tuple[ProtectiveWrite, ...] = ()
-    keeps_status: bool = False
-    keeps_gates: bool = False
     attachments: int | None = None
     disk_nodes: tuple[str, ...] = ()
     nodes_since: int | None = None
+    volumes_since: int | None = None
+    jobs_since: int | None = None
 
     @property
     def has_later_writes(self) -> bool:
-        return self.attachments is not None or self.nodes_since is not None
+        watched = (self.attachments, self.nodes_since, self.volumes_since, self.jobs_since)
+        return any(value is not None for value in watched)

@@ -57,7 +57,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 16
+PLAN_FORMAT = 17
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -80,6 +80,8 @@ Format 13 lets a rollback have a ``snapshot``. An older release would take it fo
 Format 14 adds ``keeps_gates`` in ``parking``. An older release could not repeat the copy of the snapshot.
 Format 15 adds ``placement``, and ``nodes_since`` in ``parking``. An older release could not repeat the copy either.
 Format 16 adds more kinds of writes and facts to ``placement``.
+Format 17 has all protective writes in ``protection``, and drops ``default_writes``, ``keeps_status`` and
+``keeps_gates``. It adds the applications' ``restored``, and ``jobs_since`` and ``volumes_since`` in ``parking``.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -401,8 +403,7 @@ class Plan(Frozen):
         lost: What the run will lose, such as data or redundancy, in sentences for the operator.
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         applications: What the restore does to the applications.
-        protection: What `--protect` has added to the snapshot, or None without that option.
-        default_writes: Without `--protect`, the writes that retain PVs, correct attachments and protect primaries.
+        protection: The writes that protect databases, PVs, disks, Jobs and CronJobs.
         placement: The Nodes and pods that stay where they are, or None if the restore reverts them too.
         parking: Which pods are parked. Without it, every worker stops its newer pods during the outage.
         volumes: The persistent volumes in the snapshot.
@@ -444,7 +445,6 @@ class Plan(Frozen):
     cost: Cost | None = None
     applications: Applications | None = None
     protection: Protection | None = None
-    default_writes: tuple[ProtectiveWrite, ...] = ()
     placement: Placement | None = None
     parking: Parking | None = None
     volumes: tuple[Volume, ...] = ()
@@ -554,7 +554,7 @@ class Plan(Frozen):
 
     @property
     def is_optional_copy(self) -> bool:
-        """Whether this rollback has a copy only to raise the revision, so that a plain one would do."""
+        """Whether no disk, primary or PV depends on this rollback's copy, so that a plain rollback would do."""
         return self.is_edited_rollback and not needs_copy(self.protective_writes)
 
     @property
@@ -652,7 +652,7 @@ class Plan(Frozen):
 
     @property
     def protective_writes(self) -> tuple[ProtectiveWrite, ...]:
-        return self.protection.writes if self.protection else self.default_writes
+        return self.protection.writes if self.protection else ()
 
     @property
     def leaders(self) -> tuple[Leader, ...]:
@@ -673,17 +673,12 @@ class Plan(Frozen):
     @property
     def has_copy(self) -> bool:
         """Whether the masters get a copy of the snapshot, with writes or a revision bump."""
-        return bool(self.copied_from or self.writes)
+        return self.copied_from is not None
 
     @property
     def original_snapshot(self) -> SnapshotFacts | None:
         """The snapshot that the operator chose, without what the copy adds."""
-        if self.copied_from:
-            return self.copied_from
-        if self.snapshot and self.protection and self.protection.writes:  # a plan of format 5
-            before = {"sha256": self.protection.base_sha256, "revision": self.snapshot.revision - 1}
-            return self.snapshot.model_copy(update=before)
-        return self.snapshot
+        return self.copied_from or self.snapshot
 
     def phase(self, name: PhaseName) -> Phase | None:
         return next((phase for phase in self.phases if phase.name is name), None)
@@ -737,11 +732,12 @@ def parse_plan(text: bytes) -> Plan:
         check_readable_parts(packed, document, Plan.model_fields)
         if is_expanded(packed):
             text = collapse(packed, document)
-    if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
-        try:
+    try:
+        if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
             _migrate(document)
-        except (KeyError, TypeError, AttributeError) as error:
-            raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
+        _migrate_protection(document)
+    except (KeyError, TypeError, AttributeError) as error:
+        raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
     return validate_stored(Plan, document).with_stored_bytes(text.strip())
 
 
@@ -770,6 +766,21 @@ def read_back_fault(plan: Plan, max_bytes: int = MAX_PLAN_BYTES) -> str | None:
     except FormatError as error:
         return str(error)
     return None
+
+
+def _migrate_protection(plan: dict[str, Any]) -> None:
+    """Convert the edits of a plan before format 17 in place.
+
+    This tests the shape, because `resume --without` stores an older plan under the newest number.
+    """
+    snapshot = plan.get("snapshot")
+    protection = plan.get("protection")
+    if snapshot is None:
+        plan["protection"] = None  # an undo had that of the restore which it undid
+    elif writes := plan.get("default_writes"):
+        plan["protection"] = {"base_sha256": plan["copied_from"]["sha256"], "writes": writes}
+    elif protection and protection["writes"] and not plan.get("copied_from"):  # format 5 described only the copy
+        plan["copied_from"] = snapshot | {"sha256": protection["base_sha256"], "revision": snapshot["revision"] - 1}
 
 
 def _migrate(plan: dict[str, Any]) -> None:

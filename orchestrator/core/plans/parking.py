@@ -91,6 +91,13 @@ class ParkingPlanner:
             requests["nodes"] = directory_request(prefix, "minions", min_create_revision=parking.nodes_since + 1)
             requests["node_names"] = directory_request(prefix, "minions", keys_only=True)
             requests["csi_nodes"] = directory_request(prefix, "csinodes", min_mod_revision=parking.nodes_since + 1)
+        if parking.volumes_since is not None:
+            since = parking.volumes_since + 1
+            requests["volumes"] = directory_request(prefix, "persistentvolumes", min_mod_revision=since)
+        if parking.jobs_since is not None:
+            requests["jobs"] = directory_request(prefix, "jobs", min_mod_revision=parking.jobs_since + 1)
+            requests["job_names"] = directory_request(prefix, "jobs", keys_only=True)
+            requests["cron_jobs"] = directory_request(prefix, "cronjobs", min_mod_revision=parking.jobs_since + 1)
         for host in self.inventory.masters:
             member = self.facts_by_host[host.name].member
             # A member that hangs would add the request's whole timeout to the outage.
@@ -99,7 +106,7 @@ class ParkingPlanner:
                 yield Step(
                     id=f"{StepName.DOWN_REPLACED}/{host.name}",
                     host=host.name,
-                    title="record the pods and Nodes that were created after the plan",
+                    title="record the pods, Nodes, Jobs and PVs that changed after the plan",
                     act=Script(file=step_script(StepName.DOWN_REPLACED), values=values),
                     rerunnable=True,
                 )

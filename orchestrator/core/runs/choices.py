@@ -31,7 +31,6 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
         "etcdutl": None,
         "with_settings": plan.settings is not None and plan.settings.are_restored,
         "with_secrets": plan.rebuild is not None and not plan.is_edited_rollback,  # the old data has no archive
-        "protect": plan.protection is not None,
     }
     if not plan.is_undo:
         choices["take_over"] = plan.undoes
@@ -51,14 +50,14 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
 
 def with_choices_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with what `restore_choices` needs to know about the restore that it undoes."""
-    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "protection", "rebuild")
+    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "rebuild")
     return undo.model_copy(update={name: getattr(restore, name) for name in fields})
 
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
     overrides = tuple(name for name in restore.overrides if name != Check.QUORUM_HEALTHY)
-    kept = {name: getattr(restore, name) for name in ("settings", "protection", "rebuild")}
+    kept = {name: getattr(restore, name) for name in ("settings", "rebuild")}
     return undo.model_copy(update={"overrides": overrides, **kept})
 
 

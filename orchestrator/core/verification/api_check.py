@@ -51,6 +51,7 @@ class ApiCheckResult(Frozen):
         unchecked: What could not be checked, and why.
         ready_nodes: The number of Nodes that are Ready and renewed their lease during the check.
         warnings: The Nodes that are silent or need a reboot, but do not fail the check.
+        blind_nodes: The Nodes that the run has not restarted, although it has not raised the revision.
     """
 
     answers: tuple[ApiServerResponses, ...] = ()
@@ -60,6 +61,7 @@ class ApiCheckResult(Frozen):
     unchecked: tuple[str, ...] = ()
     ready_nodes: int = 0
     warnings: tuple[str, ...] = ()
+    blind_nodes: tuple[str, ...] = ()
 
     @property
     def fully_queried(self) -> tuple[ApiServerResponses, ...]:
@@ -128,6 +130,7 @@ def evaluate_api_servers(
         unchecked=tuple(dict.fromkeys(unchecked)),
         ready_nodes=len(ready_nodes),
         warnings=tuple(_node_warnings(plan, checked)),
+        blind_nodes=tuple(_blind_nodes(plan, checked)),
     )
 
 
@@ -148,11 +151,20 @@ def _node_warnings(plan: Plan, checked: Sequence[ApiServerResponses]) -> Iterato
         yield f"these Nodes joined or left after the snapshot, and are silent: {join_names(silent)}; {advice}"
     if unready := sorted((listed & renewed) - _ready_nodes(checked)):
         yield f"these Nodes joined or left after the snapshot, and are not Ready yet: {join_names(unready)}"
-    unlisted = sorted(renewed.difference(host.node for host in plan.inventory.hosts))
-    # Such a kubelet stays Ready, but its watches wait for a revision that is far ahead.
-    if unlisted and plan.kind.replaces_data and plan.bump is None:
+    if blind := _blind_nodes(plan, checked):
         cause = "the inventory lacks them, and etcd's data was replaced without a revision bump"
-        yield f"reboot these Nodes, or they will miss every change: {join_names(unlisted)}; {cause}"
+        if not {host.node for host in plan.inventory.skipped}.isdisjoint(blind):
+            cause = "the run has not restarted them, and etcd's data was replaced without a revision bump"
+        yield f"reboot these Nodes, or they will miss every change: {join_names(blind)}; {cause}"
+
+
+def _blind_nodes(plan: Plan, checked: Sequence[ApiServerResponses]) -> list[str]:
+    """Such a kubelet stays Ready, but its watches wait for a revision that is far ahead."""
+    if not plan.kind.replaces_data or plan.bump is not None:
+        return []
+    renewed = {name for server in checked for name in server.renewed}
+    handled = {host.node for host in plan.inventory.hosts if host not in plan.inventory.skipped}
+    return sorted(renewed - handled)
 
 
 def _served_resources(checked: Sequence[ApiServerResponses]) -> set[str]:

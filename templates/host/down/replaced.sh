@@ -1,7 +1,8 @@
-# Records the pods and Nodes that were made after the plan, and the VolumeAttachments. No API server is left to change
-# them, and etcd is about to stop. Never fails: without a response, the run stops the newer pods on every worker.
+# Records the pods, Nodes, Jobs and PVs that changed after the plan, and the VolumeAttachments. No API server is left to
+# change them, and etcd is about to stop.
+# Never fails: without a response, the run stops the newer pods on every worker.
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key request
-# values: [attachments] [nodes] [node_names] [csi_nodes]
+# values: [attachments] [nodes] [node_names] [csi_nodes] [volumes] [jobs] [job_names] [cron_jobs]
 #   request and the others   the bodies of etcd's range requests
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/facts/maybe_gzip.sh" %}
@@ -11,10 +12,18 @@ record() { # FILE REQUEST
     fi
     rm -f "$1.part"
 }
-record "$STATE/$RUN/replaced" "$request"
-if [ -n "$attachments" ]; then record "$STATE/$RUN/attachments" "$attachments"; fi
+# The requests run side by side, because the outage has begun.
+record "$STATE/$RUN/replaced" "$request" &
+if [ -n "$attachments" ]; then record "$STATE/$RUN/attachments" "$attachments" & fi
 if [ -n "$nodes" ]; then
-    record "$STATE/$RUN/nodes" "$nodes"
-    record "$STATE/$RUN/node-names" "$node_names"
-    record "$STATE/$RUN/csi-nodes" "$csi_nodes"
+    record "$STATE/$RUN/nodes" "$nodes" &
+    record "$STATE/$RUN/node-names" "$node_names" &
+    record "$STATE/$RUN/csi-nodes" "$csi_nodes" &
 fi
+if [ -n "$volumes" ]; then record "$STATE/$RUN/volumes" "$volumes" & fi
+if [ -n "$jobs" ]; then
+    record "$STATE/$RUN/jobs" "$jobs" &
+    record "$STATE/$RUN/job-names" "$job_names" &
+    record "$STATE/$RUN/cron-jobs" "$cron_jobs" &
+fi
+wait

@@ -1,4 +1,4 @@
-"""The copy of a snapshot: what the plan says of it, and that another laptop or release makes the same bytes."""
+"""The copy of a snapshot: what the plan says of it, and that another laptop makes the same bytes."""
 
 import hashlib
 from unittest.mock import AsyncMock, Mock
@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from harness.wal import base_buckets, snapshot_bytes
+from orchestrator import __version__
 from orchestrator.adapters.replay.files import write_parts
 from orchestrator.app.runs import snapshot_copy
 from orchestrator.app.runs.push_sources import PushSources
@@ -64,7 +65,7 @@ def bumped_plan(scan, copy, writes=()):
     bump = Bump(amount=BUMP, revision=copy.facts.revision, hash_kv=copy.facts.hash_kv)
     protection = Protection(base_sha256=scan.facts.sha256, writes=writes) if writes else None
     plan = builders.plan(snapshot=copy.facts, bump=bump)
-    return plan.model_copy(update={"copied_from": scan.facts, "protection": protection})
+    return plan.model_copy(update={"copied_from": scan.facts, "protection": protection, "tool_version": __version__})
 
 
 async def test_derived_description_is_that_of_the_file(cluster, session, scan):
@@ -86,29 +87,22 @@ async def test_derived_description_is_that_of_the_file(cluster, session, scan):
     assert copy.facts.nodes == ("new", "old")
 
 
-@pytest.mark.parametrize(
-    ("writes", "sha256"),
-    [
-        ((), "26809a1491ae451eb4987d8c9c778b173bdf12bcc2d3b6a0bc7c6f45c2838596"),
-        (WRITES, "5315139963c3aea06825104895c7293e9f892d1fcfa4b7d4af887b6fbdcce58a"),
-    ],
-)
-async def test_copy_with_a_bump_is_made_again(session, scan, base, writes, sha256):
-    """Saved plans have these hashes, so other bytes need a new plan format."""
+@pytest.mark.parametrize("writes", [(), WRITES])
+async def test_copy_with_a_bump_is_made_again(session, scan, base, writes):
     copy = await write_copy(session, scan, writes, None, BUMP)
 
     again = await remake_snapshot(session, bumped_plan(scan, copy, writes), base, None)
 
-    assert sha256_of(again) == copy.facts.sha256 == sha256
+    assert sha256_of(again) == copy.facts.sha256
 
 
-async def test_copy_of_release_0_6_is_made_again(session, scan, base):
-    sha256 = "0a2606498e88542b476c54ee082afd94d4dd22fc348031cde858c74d5d7bd980"  # as that release wrote it
-    facts = scan.facts.model_copy(update={"sha256": sha256, "revision": scan.facts.revision + 1})
-    protection = Protection(base_sha256=scan.facts.sha256, writes=WRITES)
-    plan = builders.plan(snapshot=facts).model_copy(update={"protection": protection})
+async def test_copy_that_only_has_an_older_releases_bump_is_made_again(session, scan, base):
+    sha256 = "26809a1491ae451eb4987d8c9c778b173bdf12bcc2d3b6a0bc7c6f45c2838596"  # as 0.12.0 wrote it
+    plan = bumped_plan(scan, await write_copy(session, scan, (), None, BUMP))
 
-    assert sha256_of(await remake_snapshot(session, plan, base, None)) == sha256
+    again = await remake_snapshot(session, plan.model_copy(update={"tool_version": "0.12.0"}), base, None)
+
+    assert sha256_of(again) == sha256
 
 
 async def test_resume_refuses_a_file_that_is_neither_the_copy_nor_its_original(cluster, session, scan, base):

@@ -1,4 +1,4 @@
-"""The copy of `--protect` is what a real etcd would have written, and can be made again from the plan."""
+"""The edited copy is what a real etcd would have written, and can be made again from the plan."""
 
 import json
 from dataclasses import replace
@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from harness import snapshots
+from orchestrator import __version__
 from orchestrator.app.runs.live_objects import read_from_disks
 from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.runs.snapshot_copy import StaleCopyError, write_copy
@@ -77,7 +78,7 @@ async def test_the_copy_is_etcds_own_and_is_made_again(host, tmp_path):
 
         protection = Protection(base_sha256=scan.facts.sha256, writes=WRITES)
         fields = {"snapshot": written, "copied_from": scan.facts, "protection": protection}
-        plan = builders.plan().model_copy(update=fields)
+        plan = builders.plan().model_copy(update={**fields, "tool_version": __version__})
         snapshots.put(member, NODE, node("b", "planned"))
         with pytest.raises(StaleCopyError):
             await remake_snapshot(session, plan, base, None)
@@ -88,7 +89,7 @@ async def test_the_copy_is_etcds_own_and_is_made_again(host, tmp_path):
     cluster.observe.return_value.facts_by_host = {"master-1": stopped}
     assert (await remake_snapshot(session, plan, base, None)).read_bytes() == copy.read_bytes()
     with pytest.raises(ResponseError, match="no member's own database"):
-        await read_from_disks(cluster, [stopped], written.model_copy(update={"kube_system_uid": "another"}))
+        await read_from_disks(cluster, [stopped], written.model_copy(update={"kube_system_uid": "another"}), 60)
     await session.cleanup.aclose()
 
 

@@ -26,9 +26,14 @@ _RECORDS = {
     "attachments": "attachments",
     "nodes": "nodes",
     "csi-nodes": "csi_nodes",
+    "volumes": "volumes",
+    "jobs": "jobs",
+    "job-names": "job_names",
+    "cron-jobs": "cron_jobs",
 }
 _LISTED = {
     "pods": "Pod",
+    "jobs": "Job",
     "statefulsets": "StatefulSet",
     "clusters": "PostgresCluster",
     "volumeattachments": "VolumeAttachment",

@@ -15,7 +15,6 @@ import pytest
 
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.spool import Spool
-from orchestrator.app.restore import leaders
 from orchestrator.app.restore.commands import PreviewRequest, RestoreRequest, preview_restore, restore
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs import execute, served
@@ -98,7 +97,6 @@ class Site:
         self.store = ObjectStore(self.world)
         self.shop = Shop()
         self.events = {}
-        self.fence_prompt = AsyncMock(return_value="n")
         self.shown_plan = None
         self.confirm = None
         self.notes = []
@@ -149,13 +147,13 @@ class Site:
     def _use_new_laptop(self):
         self.patch.setenv("XDG_STATE_HOME", mkdtemp(dir=self.directory))
 
-    def _plan_request(self, *, protects=False):
+    def _plan_request(self, *, protects=True, overrides=()):
         snapshot = SnapshotRequest.parse(str(self.directory / "backup.db"), None)
-        overrides = frozenset({"quorum-healthy"})
+        overrides = frozenset({"quorum-healthy", *overrides})
         return PlanRequest(snapshot=snapshot, overrides=overrides, strategy=self.strategy, protects=protects)
 
-    async def restore(self, *, protects=False):
-        request = RestoreRequest(self._plan_request(protects=protects), RunOptions())
+    async def restore(self, **choices):
+        request = RestoreRequest(self._plan_request(**choices), RunOptions())
         return await self._run(aborting_if_stale(restore), request)
 
     async def save_plan(self):
@@ -165,14 +163,14 @@ class Site:
     async def apply(self, plan):
         return await self._run(apply, ApplyRequest(plan, RunOptions()))
 
-    async def undo(self, kind="rollback", run=None, *, dry_run=False):
-        return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=dry_run))
+    async def undo(self, kind="rollback", run=None, *, dry_run=False, protects=True, overrides=()):
+        return await self._run(undo_run, UndoRequest(kind, run, frozenset(overrides), RunOptions(), dry_run, protects))
 
     async def restart_workers(self):
         return await self._run(restart_workers, RestartRequest())
 
-    async def resume(self):
-        return await self._run(aborting_if_stale(resume), ResumeRequest(None, None, RunOptions()))
+    async def resume(self, run=None):
+        return await self._run(aborting_if_stale(resume), ResumeRequest(run, None, RunOptions()))
 
     async def _run(self, use_case, request):
         self.store.received = None
@@ -260,7 +258,6 @@ class Site:
         use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
         use("orchestrator.app.session.terminal.record_signal", lambda *_, **__: None)
         use(sys, "stdin", Mock(isatty=lambda: True))
-        use(leaders, "ask", self.fence_prompt)
         use(confirm, "ask", self._confirm)
         use(confirm, "print_plan", self._show)
         for name in ("check", "on_etcd_start", "on_action_start", "record_command", "report_violation"):

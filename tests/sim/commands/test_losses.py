@@ -1,7 +1,5 @@
 """The plan's losses describe the edited copy, and what controllers will do in the cloud."""
 
-import pytest
-
 from orchestrator.core.applications.rollback import may_have_stateful_data
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.report.plan.losses import durable_resources
@@ -22,21 +20,20 @@ def lost(plan, change):
     return {row.resource for row in durable_resources(plan.cost) if row.changes(change).total}
 
 
-@pytest.mark.parametrize("protects", [False, True])
-def test_what_the_copy_keeps_or_corrects_is_not_lost(protects):
+def test_what_the_copy_keeps_or_corrects_is_not_lost():
     async def story(site):
         await site.back_up()
         await site.change(grow)
-        await site.restore(protects=protects)
+        await site.restore()
         return site.shown_plan
 
     plan = simulate(story)
 
     deleted = {"nodeclaims.karpenter.sh", "persistentvolumeclaims", "services"}
-    assert lost(plan, ChangeKind.CREATED) == (deleted if protects else {*deleted, "persistentvolumes"})
+    assert lost(plan, ChangeKind.CREATED) == deleted
     assert "pods" not in lost(plan, ChangeKind.CHANGED)
     assert not lost(plan, ChangeKind.DELETED)
-    assert ("pv-new" in {each.name for each in plan.volumes}) == protects
+    assert "pv-new" in {each.name for each in plan.volumes}
     assert may_have_stateful_data(plan)
     texts = [text for _, text in summary_lines(plan)]
     assert "Karpenter will terminate the machines of newer NodeClaims, without a drain: spot-1" in texts

@@ -11,17 +11,18 @@ import pytest
 from orchestrator.core.leaders.cloudnative_pg import FENCE_ANNOTATION
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S
 from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError, RefusedError
+from orchestrator.core.text import format_utc
+from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError
 from tests.sim.commands.objects import Objects, is_parked
-from tests.sim.commands.shop import AWAY, HOME, Shop
+from tests.sim.commands.shop import AWAY, HOME, Shop, unix_time
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.objects import DELETING, pvc, stored, volume
 
 PLAIN = "plain"
-PROTECT = "--protect"
+NO_PROTECT = "--no-protect"
 NO_PARKING = "park: false"
 ROLLBACK = "rollback"
-COMMANDS = (PLAIN, PROTECT, NO_PARKING, ROLLBACK)
+COMMANDS = (PLAIN, NO_PROTECT, NO_PARKING, ROLLBACK)
 
 
 @dataclass(frozen=True)
@@ -47,16 +48,14 @@ class Outcome:
     result: CompletedRun | OrchestratorError
     copy: Objects | None
     live: Objects | None
-    was_asked: bool
     is_api_up: bool
 
 
 @cache
-def run(column, change, *, before=None, at=None, answer="n"):
+def run(column, change, *, before=None, at=None):
     """Go back to the time before a change, which happens before the command, or ``at`` a moment of it."""
 
     async def story(site):
-        site.fence_prompt.return_value = answer
         if before:
             before(site.shop)
         await site.back_up()
@@ -73,12 +72,12 @@ def run(column, change, *, before=None, at=None, answer="n"):
             if column.command == ROLLBACK:
                 result = await site.undo()
             else:
-                result = await site.restore(protects=column.command == PROTECT)
-            assert result.error is None
+                result = await site.restore(protects=column.command != NO_PROTECT)
+            assert result.error is None or result.error.exit_code == 21
         except OrchestratorError as error:
             result = error
         live = site.store.live if site.world.quorum() else None
-        return Outcome(result, site.store.received, live, site.fence_prompt.called, bool(site.world.serving_master))
+        return Outcome(result, site.store.received, live, bool(site.world.serving_master))
 
     return simulate(story, park=column.command != NO_PARKING)
 
@@ -89,7 +88,10 @@ def cron_job(last_run):
 
 def begin_work(shop):
     shop.add(volume("ledger", "ledger"), pvc("ledger", **DELETING))
-    shop.add(stored("Job", "shop/pay", {"completions": 1}, {"active": 1}), cron_job("2026-11-21T02:00:00Z"))
+    shop.add(
+        stored("Job", "shop/pay", {"completions": 1, "ttlSecondsAfterFinished": 60}, {"active": 1}),
+        cron_job("2026-11-21T02:00:00Z"),
+    )
 
 
 def rescue_volume(shop):
@@ -100,9 +102,16 @@ def carry_on(shop):
     shop.move_disk()
     shop.image = "app:2"
     rescue_volume(shop)
+    finish_work(shop)
+    shop.add(stored("Node", "worker-3", creationTimestamp=format_utc(unix_time())))
+
+
+def finish_work(shop):
     complete = {"conditions": [{"type": "Complete", "status": "True"}]}
     shop.add(stored("Job", "shop/pay", {"completions": 1}, complete), cron_job("2026-11-22T02:00:00Z"))
-    shop.add(stored("Node", "worker-3"), volume("newer", "newer"), pvc("newer"))
+    kind, name, content = volume("newer", "newer")
+    content["metadata"]["creationTimestamp"] = format_utc(unix_time())
+    shop.add((kind, name, content), pvc("newer"))
 
 
 def after_work(column):
@@ -118,37 +127,25 @@ def hide_servers(shop):
     shop.reports_servers = False
 
 
-def unconfirmed(outcome):
-    return [workload.name for workload in outcome.result.health.unconfirmed]
-
-
 @every_column
 def test_moved_disk(column):
     outcome = after_work(column)
-    if column.command == NO_PARKING:
-        assert outcome.copy.attached_nodes == [HOME]
-        assert "files" in unconfirmed(outcome)
-    else:
-        assert outcome.copy.attached_nodes == [AWAY]
-        assert not outcome.result.health.disks
+    assert outcome.copy.attached_nodes == [AWAY]
+    assert not outcome.result.health.disks
 
 
 @while_etcd_runs
 def test_disk_that_moves_after_the_plan(column):
     outcome = run(column, Shop.move_disk, before=begin_work, at="stage")
     assert outcome.copy.attached_nodes == [HOME]
-    if column.command == NO_PARKING:
-        assert outcome.live.attached_nodes == [HOME]
-        assert unconfirmed(outcome) == ["files"]
-    else:
-        assert outcome.live.attached_nodes == [AWAY]
-        assert outcome.result.health.is_healthy
+    assert outcome.live.attached_nodes == [AWAY]
+    assert outcome.result.health.is_healthy
 
 
 @every_column
 def test_retained_pv(column):
     policy = after_work(column).copy.read("PersistentVolume", "ledger")["spec"]["persistentVolumeReclaimPolicy"]
-    assert policy == ("Delete" if column.command == NO_PARKING else "Retain")
+    assert policy == "Retain"
 
 
 @every_column
@@ -161,39 +158,59 @@ def test_parked_pod(column):
 @every_column
 def test_finished_job(column):
     job = after_work(column).copy.read("Job", "shop/pay")
-    assert ("conditions" in job["status"]) is (column == Column(PROTECT))
-    assert ("suspend" in job["spec"]) is (column == Column(PROTECT, is_readable=False))
+    is_protected = column.command != NO_PROTECT
+    assert ("conditions" in job["status"]) is (is_protected and column.is_readable)
+    assert ("suspend" in job["spec"]) is (is_protected and not column.is_readable)
+
+
+@every_column
+def test_only_a_suspended_job_waits_for_the_operator(column):
+    error = after_work(column).result.error
+    if column.is_readable or column.command == NO_PROTECT:
+        assert error is None
+    else:
+        assert error.exit_code == 21
+        assert "resume or delete Job shop/pay" in error.message
 
 
 @every_column
 def test_run_of_a_cron_job(column):
     last_run = after_work(column).copy.read("CronJob", "shop/night")["status"]["lastScheduleTime"]
-    assert last_run.startswith("2026-11-22" if column.command == PROTECT else "2026-11-21")
+    # Without the live objects, the hosts show that no run has left a pod.
+    is_skipped = column.is_readable and column.command != NO_PROTECT
+    assert last_run.startswith("2026-11-22" if is_skipped else "2026-11-21")
 
 
 @every_column
 def test_newer_pv(column):
-    assert bool(after_work(column).copy.read("PersistentVolume", "newer")) is (column == Column(PROTECT))
+    assert bool(after_work(column).copy.read("PersistentVolume", "newer")) is column.is_readable
 
 
 @every_column
 def test_newer_node(column):
-    is_kept = column.is_readable and column.command != NO_PARKING
-    assert bool(after_work(column).copy.read("Node", "worker-3")) is is_kept
+    assert bool(after_work(column).copy.read("Node", "worker-3")) is column.is_readable
+
+
+@while_etcd_runs
+def test_work_and_a_pv_after_the_plan(column):
+    outcome = run(column, finish_work, before=begin_work, at="stage")
+    is_protected = column.command != NO_PROTECT
+    assert ("conditions" in outcome.live.read("Job", "shop/pay")["status"]) is is_protected
+    last_run = outcome.live.read("CronJob", "shop/night")["status"]["lastScheduleTime"]
+    assert last_run.startswith("2026-11-22" if is_protected else "2026-11-21")
+    newer = outcome.live.read("PersistentVolume", "newer")["spec"]
+    assert newer["persistentVolumeReclaimPolicy"] == "Retain"
+    assert newer["claimRef"] == {"namespace": "shop", "name": "newer"}
+    assert "PersistentVolume newer" in outcome.result.health.later_writes
 
 
 @every_column
 def test_kept_primary_with_a_delay_and_its_reset(column):
     outcome = run(column, promote_new_pod)
-    if column.command == NO_PARKING:
-        assert isinstance(outcome.result, RefusedError)
-        assert "leader-changed" in outcome.result.message
-        assert outcome.copy is None
-    else:
-        assert outcome.copy.primary == "db-2"
-        assert outcome.copy.database["spec"]["failoverDelay"] == FAILOVER_DELAY_S
-        assert outcome.live.database["spec"]["failoverDelay"] == 0
-        assert outcome.result.health.reset_delays == ("shop/db",)
+    assert outcome.copy.primary == "db-2"
+    assert outcome.copy.database["spec"]["failoverDelay"] == FAILOVER_DELAY_S
+    assert outcome.live.database["spec"]["failoverDelay"] == 0
+    assert outcome.result.health.reset_delays == ("shop/db",)
 
 
 @while_etcd_runs
@@ -208,17 +225,9 @@ def test_late_failover(column, moment, error):
 
 
 @every_column
-def test_fence_question_answered_no(column):
+def test_a_database_of_which_nothing_is_known_is_fenced(column):
     outcome = run(column, hide_servers)
-    assert outcome.was_asked is (column == Column(PLAIN, is_readable=False))
     is_fenced = FENCE_ANNOTATION in outcome.live.database["metadata"].get("annotations", ())
-    assert is_fenced is (column == Column(PROTECT, is_readable=False))
+    assert is_fenced is (not column.is_readable and column.command != NO_PROTECT)
     assert outcome.result.health.is_healthy is column.is_readable
-
-
-@pytest.mark.parametrize("answer", ["y", ""])
-def test_fence_question_answered_yes(answer):
-    outcome = run(Column(PLAIN, is_readable=False), hide_servers, answer=answer)
-    assert FENCE_ANNOTATION in outcome.copy.database["metadata"]["annotations"]
-    (database,) = outcome.result.health.not_back
-    assert "fenced" in database.reason
+    assert (outcome.result.error is not None) is is_fenced

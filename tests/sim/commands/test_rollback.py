@@ -64,7 +64,7 @@ def assert_disk_is_at_risk(site, completed):
     assert site.store.live.attached_nodes == [HOME]
     applications = site.shown_plan.applications
     assert EffectKind.DISK_MOVED in [effect.kind for effect in applications.effects]
-    assert "cannot protect disks, primaries or PVs" in applications.unknown[0]
+    assert "cannot protect disks, primaries, PVs or Jobs" in applications.unknown[0]
     assert "files" in [workload.name for workload in completed.health.unconfirmed]
 
 
@@ -74,6 +74,7 @@ def use_thin_link(site):
 
 def without_volumes(site):
     site.patch.setattr("orchestrator.app.stored_runs.edited_rollback.may_have_stateful_data", lambda _: False)
+    site.patch.setattr("orchestrator.app.stored_runs.edited_rollback._has_live_volumes", AsyncMock(return_value=False))
 
 
 def leftovers(site):
@@ -110,23 +111,20 @@ def result_types(completed):
     return set(json_types({name: document.model_dump(mode="json") for name, document in documents.items()}))
 
 
-@pytest.mark.parametrize("protects", [False, True])
 @after_restore()
-async def test_rename_suffices_over_a_thin_link_and_a_copy_keeps_its_json(site, protects):
+async def test_rename_suffices_over_a_thin_link_and_a_copy_keeps_its_json(site):
     use_thin_link(site)
     renamed = await site.undo()
     assert_rolled_back(site, renamed, is_edited=False)
     assert not renamed.plan.applications.unknown
     assert renamed.health.is_healthy
 
-    await site.restore(protects=protects)
+    await site.restore()
     await site.change(Shop.move_disk)
     edited = await site.undo()
     assert_rolled_back(site, edited, is_edited=True)
     assert site.store.live.attached_nodes == [AWAY]
     assert not result_types(renamed) - result_types(edited)
-    assert (edited.plan.protection is not None) is protects
-    assert edited.plan.protective_writes == edited.plan.default_writes
     assert renamed.plan.kind == edited.plan.kind == "rollback"
 
 
@@ -176,14 +174,10 @@ async def test_no_copy_is_made_from_a_minority_of_the_wals(site):
 
 
 @after_restore(park=False)
-async def test_park_false_leads_to_the_rename_with_its_risks_and_no_download(site):
+async def test_park_false_keeps_the_copy(site):
     await site.change(Shop.move_disk)
-    await site.change(Shop.switch_over)
-    completed = await site.undo()
-    assert_rolled_back(site, completed, is_edited=False)
-    assert_disk_is_at_risk(site, completed)
-    assert "db" in [workload.name for workload in completed.health.unconfirmed]
-    assert site.downloads == 0
+    assert_rolled_back(site, await site.undo(), is_edited=True)
+    assert site.store.live.attached_nodes == [AWAY]
 
 
 @after_restore()

@@ -1,7 +1,7 @@
 import json
 
 from orchestrator.etcd import wire
-from orchestrator.kubernetes.parked_pods import parked_pod, parked_pod_without_gates
+from orchestrator.kubernetes.parked_pods import parked_pod
 
 
 def test_protobuf_keeps_the_status_that_kubelet_does_not_own():
@@ -26,7 +26,6 @@ def test_the_condition_of_a_readiness_gate_is_kept():
 
     assert condition in parked_pod(pod, "w1")
     assert b"Ready" not in parked_pod(pod, "w1")
-    assert condition not in parked_pod_without_gates(pod, "w1")
 
 
 def test_json_keeps_that_condition_too():

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.applications import Protection
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
@@ -24,14 +23,12 @@ def may_have_served(restore: Plan, records: RecordsByHost) -> bool:
     return has_phase_started(records, PhaseName.API) or not restore.steps_named(StepName.API_START)
 
 
-def copy_obstacle(restore: Plan, inventory: Inventory, failed: RecordsByHost | None) -> str | None:
+def copy_obstacle(restore: Plan, failed: RecordsByHost | None) -> str | None:
     """``failed`` has the steps of an unfinished rollback through a copy. One that a failover halts ends in `stop`."""
     if failed is not None:
         may_be_stale = has_phase_started(failed, PhaseName.STOP) and not has_phase_started(failed, PhaseName.DOWN)
         if not may_be_stale:
             return "this replaces an unfinished rollback through an edited copy, which `resume` would continue"
-    if not (inventory.policies.pods.park or restore.protection):
-        return "`policies.pods.park` is false"
     if restore.manifests or restore.rebuilt_hosts:
         return "the restore has also replaced the masters' files"
     return None
@@ -44,30 +41,36 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
         PhaseName.VOLUMES, (), note="no persistent volume will be reverted"
     )
     phases = tuple(volumes if phase.name is PhaseName.VOLUMES else phase for phase in copy.phases)
-    effects = tuple(effect.model_copy(update={"is_preventable": False}) for effect in copy.applications.effects)
-    without_advice = {"effects": effects, "needs_protection": False, "ready_before": copy.applications.ready}
     writes, lower_revision, *_ = plain.lost
     lost = (writes,) if copy.bump else (writes, lower_revision)
-    findings = plain.findings
+    accepted = [finding for finding in copy.findings if finding.name == Check.LEADER_CHANGED]
+    findings = (*map(_for_copy, plain.findings), *accepted)
     if copy.bump:  # every kubelet relists, even an unlisted one
         findings = tuple(finding for finding in findings if finding.name != Check.OTHER_NODES)
-    protection = None
-    if plain.protection and copy.original_snapshot:  # a plan's writes are those of its protection, if it has one
-        protection = Protection(base_sha256=copy.original_snapshot.sha256, writes=copy.default_writes)
+    overrides = [name for name in plain.overrides if name != Check.LEADER_CHANGED]  # that one was the restore's
+    if accepted:
+        overrides.append(Check.LEADER_CHANGED)
     changes = {
         "kind": PlanKind.ROLLBACK,
         "undoes": plain.undoes,
         "phases": phases,
         "files": scripts_used_by(phases, scripts),
         "findings": findings,
-        "overrides": tuple(name for name in plain.overrides if name != Check.LEADER_CHANGED),
+        "overrides": tuple(overrides),
         "settings": plain.settings,
         "rebuild": plain.rebuild,
-        "protection": protection,
-        "applications": copy.applications.model_copy(update=without_advice),
+        "applications": copy.applications.model_copy(update={"ready_before": copy.applications.ready}),
         "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
     }
     return copy.model_copy(update=changes)
+
+
+def _for_copy(finding: Finding) -> Finding:
+    """Correct a warning about the old data: the copy gets a new member list, and with it a quorum."""
+    if finding.name != Check.OLD_QUORUM:
+        return finding
+    what = "the old data had no quorum: the copy gets one, but if that data must be moved back, etcd will stay down"
+    return finding.model_copy(update={"what": what})
 
 
 def replacing(phases: Sequence[Phase], failed: Plan, records: RecordsByHost, target: UndoTarget) -> tuple[Phase, ...]:

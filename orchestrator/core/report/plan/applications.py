@@ -9,6 +9,7 @@ from collections.abc import Collection, Sequence
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.health.waiting import unreleased_leaders, unreleased_writes
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
 from orchestrator.core.model.applications import (
     Applications,
@@ -77,8 +78,7 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
         return ()
     lines = [*_describe_effects(plan.applications.effects), *plan.applications.unknown]
     lines += placement_lines(plan)
-    label = "--protect" if plan.protection and not plan.is_edited_rollback else "protection"
-    lines += [f"{label}: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
+    lines += [f"protection: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
     return tuple(map(printable, lines))
 
 
@@ -99,14 +99,10 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
         )
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
     lines += [("" if number else "placement", text) for number, text in enumerate(placement_lines(plan))]
-    count = len(write_lines(plan))
-    if plan.protection and not plan.is_edited_rollback:
-        lines.append(
-            ("--protect", f"will make {pluralize(count, 'change')}, listed above" if count else "has nothing to change")
-        )
-        lines += [("", line) for line in _gap_lines(plan)]
-    elif plan.default_writes:
-        lines.append(("protection", f"will make {pluralize(count, 'change')}, listed above"))
+    protection = _gap_lines(plan)
+    if count := len(write_lines(plan)):
+        protection.insert(0, f"will make {pluralize(count, 'change')}, listed above")
+    lines += [("" if number else "protection", text) for number, text in enumerate(protection)]
     return tuple(lines)
 
 
@@ -142,23 +138,31 @@ def _describe_effects(effects: Sequence[Effect]) -> list[str]:
     """Return one line for each object, in the place of its worst effect."""
     grouped: dict[str, list[str]] = {}
     for effect in effects:
-        text = f"{effect.what} (--protect prevents this)" if effect.is_preventable else effect.what
+        text = f"{effect.what} (because of --no-protect)" if effect.is_preventable else effect.what
         grouped.setdefault(describe_subject(effect.subject), []).append(text)
     return [f"{subject}: {'; '.join(texts)}" for subject, texts in grouped.items()]
 
 
 def _gap_lines(plan: Plan) -> list[str]:
-    if plan.protection is None or plan.is_undo:
+    if plan.protection is None:
         return []
-    return [f"cannot protect {gap}" for gap in plan.protection.gaps]
+    lines = [f"cannot protect {gap}" for gap in plan.protection.gaps]
+    if plan.protection.is_reduced:
+        lines.append("--no-protect leaves Jobs, CronJobs and fences out of this plan; add it to any suggested command")
+    return lines
 
 
 def write_lines(plan: Plan) -> tuple[str, ...]:
     if not plan.restores_snapshot:
         return ()
-    lines = [_describe_write(write) for write in plan.protective_writes if write.kind not in _DISK_WRITES]
+    writes = (*plan.protective_writes, *(plan.protection.deferred if plan.protection else ()))
+    lines = [_describe_write(write) for write in writes if write.kind not in _DISK_WRITES]
     lines += [describe_correction(moved) for moved in plan.moved_disks if moved.recorded is not None]
     return tuple(map(printable, lines))
+
+
+def later_write_lines(writes: Sequence[ProtectiveWrite]) -> list[str]:
+    return list(dict.fromkeys(f"{written_kind(write)} {write.name}" for write in writes))
 
 
 def _describe_write(write: ProtectiveWrite) -> str:
@@ -203,10 +207,10 @@ def check_lines(plan: Plan, listed: Collection[str] = (), served: ApiCheckResult
 
 def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[tuple[str, str], ...]:
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
-    releases = list(leader_commands(plan.leaders, health.reset_delays if health else ()))
+    releases = list(leader_commands(unreleased_leaders(plan, health), health.reset_delays if health else ()))
     releases += disk_advice(plan.applications or Applications(), health)
     if plan.restores_snapshot:
-        releases += filter(None, map(_release, plan.protective_writes))
+        releases += filter(None, map(_release, unreleased_writes(plan, health)))
         releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
 

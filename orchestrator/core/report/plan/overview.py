@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
+from orchestrator.core.model.applications import holds_back_jobs
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
@@ -80,6 +81,10 @@ _RAISED_ROLLBACK = (
     "a copy of the data from before the restore will be restored with a raised revision, which every watch notices; "
     "if it cannot be prepared, that data is moved back, and every container restarts"
 )
+_JOBS_ROLLBACK = (
+    "an edited copy of the data from before the restore will be restored, so that Jobs do not repeat their work; "
+    "if it cannot be prepared, that data is moved back, and they may"
+)
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
@@ -106,7 +111,7 @@ def _describe_workers(plan: Plan) -> str:
 def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
     if plan.is_edited_rollback:
-        lines = [("method", _RAISED_ROLLBACK if plan.is_optional_copy else _EDITED_ROLLBACK)]
+        lines = [("method", _rollback_method(plan))]
     else:
         lines = [*cost_warnings(plan), *snapshot_lines(plan), *_rebuild_lines(plan)]
     losses = describe_losses(plan, names_objects=names_objects)
@@ -116,7 +121,7 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     lines += [("" if number else "cloud", text) for number, text in enumerate(cloud_lines(plan))]
     if plan.parking and plan.parking.has_later_writes:
         lines.append(
-            ("may write", "the Nodes, pods and disk attachments that change after this plan; the result lists them")
+            ("may write", "the Nodes, pods, Jobs, PVs and disks that change after this plan; the result lists them")
         )
     total = format_duration(plan.estimate.total_s)
     if plan.estimate.outage_s:
@@ -453,7 +458,7 @@ class PlanPreview(Suggesting):
     Attributes:
         rows: The changes since the snapshot, by resource and namespace. They are not saved with the plan.
         next_step: The command that executes the plan.
-        saving_step: The same restore with `--at end` or `--protect`, if one of them is recommended.
+        saving_step: The same restore with `--at end`, if that is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
         lists_objects: Whether the text lists every object of ``rows`` instead of a summary.
@@ -491,6 +496,12 @@ class PlanPreview(Suggesting):
             expected=expected_state(plan),
             plan=plan,
         )
+
+
+def _rollback_method(plan: Plan) -> str:
+    if not plan.is_optional_copy:
+        return _EDITED_ROLLBACK
+    return _JOBS_ROLLBACK if holds_back_jobs(plan.protective_writes) else _RAISED_ROLLBACK
 
 
 def expected_state(plan: Plan) -> ExpectedState | None:

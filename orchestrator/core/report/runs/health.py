@@ -77,6 +77,7 @@ def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = 
     unconfirmed = (*truncate_list(health.unchecked), *truncate_list([describe(one) for one in health.unconfirmed]))
     lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
+    lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]
     lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
     for webhook in health.failing_webhooks[:MAX_LISTED]:
         change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))

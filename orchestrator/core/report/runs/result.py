@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.health.waiting import fenced_databases
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import first_release_step, leader_commands
 from orchestrator.core.model.call import Script
@@ -344,7 +345,7 @@ def next_command(
         return suggest_command("join", next(iter(result.down)))
     if served and served.next_step:
         return served.next_step
-    if release := first_release_step(plan.leaders):
+    if release := first_release_step(fenced_databases(plan, health)):
         return release
     if result.old_pods:
         return RESTART_OLD_PODS
@@ -418,9 +419,7 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     if late_masters:
         verdict = f"partly restored: `resume` must still restore {join_names(late_masters)}"
         verdict += "; the other members have the snapshot's data"
-    if plan.protection and plan.protection.writes:
-        verdict += ", with the changes made by --protect"
-    elif plan.default_writes:
+    if plan.protective_writes:
         verdict += ", with the plan's protective changes"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"

@@ -2,7 +2,6 @@
 
 import asyncio
 import threading
-from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
@@ -52,11 +51,11 @@ async def test_broken_diagnosis_and_hint_each_become_one_line(fault, session, mo
     assert "secret" not in outage
 
 
-async def test_broken_cost_and_forecast_park_nothing_and_stop_protect(session, monkeypatch):
+async def test_broken_cost_and_forecast_park_nothing_and_refuse_nothing(session, monkeypatch):
     monkeypatch.setattr(planning, "new_run_id", lambda _: builders.RUN)
     sound = await plan(session)
     monkeypatch.setattr(planning, "compute_cost", raises)
-    monkeypatch.setattr(applications, "_gather_forecast_input", raises)
+    monkeypatch.setattr(applications, "_add_live_objects", raises)
     broken = await plan(session)
     for phase, sound_phase in zip(broken.phases, sound.phases, strict=True):
         assert phase == sound_phase or phase.name is PhaseName.DOWN
@@ -64,8 +63,6 @@ async def test_broken_cost_and_forecast_park_nothing_and_stop_protect(session, m
     assert [step.host for step in stopping] == [worker.name for worker in broken.inventory.workers]
     assert "KeyError" in broken.cost.reason
     assert "KeyError" in broken.applications.unknown[0]
-    with pytest.raises(RefusedError, match="--protect cannot examine"):
-        await plan(session, replace(REQUEST, protects=True))
 
 
 async def test_confirmed_restore_prints_advice_during_the_run_and_waits_for_none(session, monkeypatch):

@@ -34,6 +34,7 @@ from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.pages import HTML_TEMPLATE, render_report
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import make_report
+from orchestrator.core.report.runs.waiting import waiting_error
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
@@ -146,9 +147,10 @@ class World:
             for name, count in self.desired.items()
         ]
 
-    def wait(self, pods_at, plan=PLAN, server=SERVER):
+    def wait(self, pods_at, plan=PLAN, server=SERVER, blind_nodes=()):
         self.pods_at = pods_at
-        run = CompletedRun(plan, RunResult(), 0, served=ApiCheckResult(answers=(server,), ready_nodes=2))
+        served = ApiCheckResult(answers=(server,), ready_nodes=2, blind_nodes=blind_nodes)
+        run = CompletedRun(plan, RunResult(), 0, served=served)
         return asyncio.run(check_applications(self.cluster, run, RunDisks(self.cluster, plan, "1-a")))
 
 
@@ -255,6 +257,46 @@ def test_crash_loop_never_counts_and_ends_the_wait(world, lasts_s, exit_code):
     assert health.waited_s < 60
 
 
+NO_IMAGE = pod(is_ready=False, state={"waiting": {"reason": "ImagePullBackOff", "message": "gone"}})
+UNSCHEDULABLE = {"conditions": [{"type": "PodScheduled", "status": "False", "message": "no room"}]}
+
+
+@pytest.mark.parametrize(
+    ("pods_at", "is_waiting"),
+    [
+        (lambda _: [NO_IMAGE], True),
+        (lambda now_s: [crashing(now_s)], True),
+        (lambda _: [pod(node="") | {"status": UNSCHEDULABLE}], True),
+        (lambda _: [pod()], False),
+        (lambda _: [pod(is_ready=False)], False),
+        (lambda _: [pod(node="dead")], False),
+        (lambda _: [pod(node="foreign")], False),
+        (lambda now_s: [NO_IMAGE if now_s < 20 else pod()], False),
+    ],
+)
+def test_only_a_workload_that_is_known_to_fail_waits_for_the_operator(world, pods_at, is_waiting):
+    plan = plan_with(ready=ready("web"))
+
+    error = waiting_error(plan, world.wait(pods_at, plan))
+
+    assert (error is not None) is is_waiting
+    if error:
+        assert error.exit_code == 21
+        assert "do not repeat the restore" in error.message
+        assert error.next_step.arguments == ("describe", "-n", "shop", "pod/web-5d-x")
+
+
+def test_a_workload_that_was_not_known_to_be_ready_waits_for_nobody(world):
+    assert waiting_error(PLAN, world.wait(lambda _: [NO_IMAGE])) is None
+
+
+@pytest.mark.parametrize(("started_s", "is_waiting"), [(-900, True), (5, False)])
+def test_a_blind_node_waits_until_it_was_rebooted(world, started_s, is_waiting):
+    health = world.wait(lambda _: [pod(node="foreign", started_s=started_s)], blind_nodes=("foreign",))
+
+    assert (waiting_error(PLAN, health) is not None) is is_waiting
+
+
 def test_application_may_crash_until_its_database_is_ready(world):
     def pods_at(now_s):
         database = pod(app="db", started_s=70, is_ready=now_s >= 70)
@@ -322,10 +364,11 @@ def test_interruption_keeps_the_findings(world):
         if now_s > 10:
             asyncio.current_task().cancel()
             asyncio.get_running_loop().call_soon(setattr, world.cluster.stop, "signal_number", signal.SIGINT)
-        return [pod(is_ready=False)]
+        return [NO_IMAGE]
 
-    health = world.wait(pods_at)
+    health = world.wait(pods_at, plan_with(ready=ready("web")))
     assert health.not_back
+    assert waiting_error(PLAN, health) is None
     assert "interrupted" in health.unchecked[0]
 
 

@@ -7,7 +7,7 @@ from itertools import count
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.disks import parse_disk_uses
 from orchestrator.core.text import format_utc
-from tests.unit.core.applications.objects import DELETING, NOW_S, pod, pvc, running, store, stored, volume
+from tests.unit.core.applications.objects import DELETING, NOW_S, pod, pvc, running, store, stored, volume, with_scope
 
 DRIVERS = {"contextless": "gce", "ceph": "rbd", "longhorn": "driver.longhorn.io", "nfs": "nfs"}
 """The disks whose driver is not `ebs`. Only `ebs` returns a publish context, and Ceph's has no finalizer."""
@@ -124,7 +124,7 @@ class Cloud:
             disks_by_node={node: parse_disk_uses(self.facts(node)) for node in nodes},
             snapshot_s=self.snapshot_s,
             hosts_by_node={node: node for node in self.nodes},
-            **{"workers": self.nodes, "may_edit": True, "can_park": True, **fields},
+            **with_scope({"workers": self.nodes, "may_edit": True, "can_park": True, **fields}),
         )
 
     def _pods(self, node):

@@ -5,7 +5,17 @@ import json
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
-from tests.unit.core.applications.objects import NOW_S, all_writes, pod, running, store, stored, workload
+from tests.unit.core.applications.objects import (
+    NOW_S,
+    all_writes,
+    pod,
+    protected,
+    running,
+    store,
+    stored,
+    with_scope,
+    workload,
+)
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}
 HOSTS = {"w1": "host-1", "w2": "host-2"}
@@ -31,9 +41,9 @@ def successor_on(node):
 
 
 def restore(snapshot, live, *, protects=False, **fields):
-    fields = {"may_edit": True, "can_park": True, **fields}
+    fields = with_scope({"may_edit": True, "can_park": True, **fields})
     given = ForecastInput(store(snapshot), NOW_S, None if live is None else store(live), **fields)
-    forecast = forecast_applications(given, protects=protects)
+    forecast = forecast_applications(protected(given, protects))
     assert not forecast.errors
     writes = all_writes(forecast)
     return forecast, given.snapshot.with_changes(new_values(writes, given.snapshot, given.live))

@@ -1,9 +1,11 @@
 """Small objects as JSON, and the forecast for them. All that have a namespace are in `shop`."""
 
 import json
+from dataclasses import replace
 
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose, copy_scope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import describe_subject
@@ -54,22 +56,42 @@ def store(objects):
     return result
 
 
+def scope_of(*, may_edit=False, can_park=False, is_saved=False, is_for_runbook=False):
+    """Without ``may_edit``, the forecast lists every effect that it could have prevented."""
+    purpose = (Purpose.SAVED if is_saved else RUN_AT_ONCE) | (Purpose.RUNBOOK if is_for_runbook else RUN_AT_ONCE)
+    return replace(copy_scope(purpose, protects=False, can_park=can_park), corrections=may_edit)
+
+
+def with_scope(fields):
+    """Replace the arguments of `scope_of` with its result."""
+    choices = {name: value for name, value in fields.items() if name in scope_of.__kwdefaults__}
+    others = {name: value for name, value in fields.items() if name not in choices}
+    return {"scope": scope_of(**choices), **others}
+
+
+def protected(given, protects=True):
+    if not protects:
+        return given
+    return replace(given, scope=replace(given.scope, corrections=True, protections=True))
+
+
 def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
     """Without ``pods``, the host of the Node `w1` has not responded."""
     pods_by_node = {} if pods is None else {"w1": pods}
     live_store = None if live is None else store(live)
-    return ForecastInput(store(snapshot), NOW_S, live_store, pods_by_node=pods_by_node, stopped_s=stopped_s, **fields)
+    fields = with_scope({"pods_by_node": pods_by_node, "stopped_s": stopped_s, **fields})
+    return ForecastInput(store(snapshot), NOW_S, live_store, **fields)
 
 
 def protect(given):
-    forecast = forecast_applications(given, protects=True)
+    forecast = forecast_applications(protected(given))
     return forecast, given.snapshot.with_changes(
         new_values(ordered_writes(forecast.placement, forecast.writes, None), given.snapshot, given.live)
     )
 
 
 def forecast_effects(*arguments, **fields):
-    return forecast_applications(forecast_input(*arguments, **fields), protects=False).applications.effects
+    return forecast_applications(forecast_input(*arguments, **fields)).applications.effects
 
 
 def kinds_and_subjects(found):

@@ -7,13 +7,14 @@ from orchestrator.core.applications.drivers import attaches_by_record
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves
+from orchestrator.core.applications.scope import CORRECTIONS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.health.disks import LiveAttachment, read_attachment, still_open
 from orchestrator.core.hosts.disks import parse_disk_uses
 from orchestrator.core.model.applications import Applications, EffectKind, MovedDisk
 from orchestrator.core.report.plan.disks import disk_advice
 from tests.unit.core.applications.cloud import LEFT_ALONE, SOURCES, Cloud, attachment_name, live_through, status_name
-from tests.unit.core.applications.objects import DELETING, NOW_S, all_writes, store, stored
+from tests.unit.core.applications.objects import DELETING, NOW_S, all_writes, protected, store, stored
 
 SEEDS = range(60)
 
@@ -38,7 +39,7 @@ def one_move(target="w2"):
 
 
 def restore(given, *, protects=False):
-    forecast = forecast_applications(given, protects=protects)
+    forecast = forecast_applications(protected(given, protects))
     return forecast.applications, given.snapshot.with_changes(
         new_values(all_writes(forecast), given.snapshot, given.live)
     )
@@ -134,7 +135,7 @@ def test_moves_after_the_plan_are_corrected_from_the_objects_alone():
             live.etcd_key("VolumeAttachment", name): live.value("VolumeAttachment", name) or None for name in names
         }
 
-        outcome, writes = forecast_later_moves(restored, changes, NOW_S, ForecastFailures(), may_edit=True)
+        outcome, writes = forecast_later_moves(restored, changes, NOW_S, ForecastFailures(), CORRECTIONS)
 
         copy = restored.with_changes(new_values(writes, restored, None))
         assert list(faults(cloud, copy, outcome.moved_disks, cloud.nodes)) == [], seed
@@ -210,7 +211,7 @@ def test_a_restart_in_place_changes_no_record_that_names_no_device(disk, is_read
     cloud.back_up()
     cloud.start(disk, "w1")
 
-    forecast = forecast_applications(cloud.forecast_input(is_readable=is_readable, may_edit=may_edit), protects=False)
+    forecast = forecast_applications(cloud.forecast_input(is_readable=is_readable, may_edit=may_edit))
 
     assert not forecast.applications.moved_disks
     assert not [write for write in forecast.writes if write.name.startswith("csi-")]

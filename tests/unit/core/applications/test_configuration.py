@@ -10,6 +10,7 @@ from tests.unit.core.applications.objects import (
     forecast_input,
     kinds_and_subjects,
     pod,
+    protected,
     stored,
     workload,
 )
@@ -67,7 +68,7 @@ def test_the_result_learns_of_the_doubt_but_not_of_the_data():
     user = web(variable("password"))
 
     applications = forecast_applications(
-        forecast_input([user, secret()], [user, secret("new")]), protects=True
+        protected(forecast_input([user, secret()], [user, secret("new")]))
     ).applications
 
     assert applications.ready[0].doubt == OLDER

@@ -13,7 +13,17 @@ from orchestrator.kubernetes.fields import PROTOBUF_PREFIX
 from orchestrator.kubernetes.outlines import KINDS, VIEWS, patch_object
 from tests.unit.core.applications.databases import cloudnative_pg, evidence, kubevirt, longhorn, mariadb, patroni, rook
 from tests.unit.core.applications.moved_pods import DB, HOSTS, NEW_DB
-from tests.unit.core.applications.objects import all_writes, forecast_input, pod, pvc, running, stored, volume, workload
+from tests.unit.core.applications.objects import (
+    all_writes,
+    forecast_input,
+    pod,
+    protected,
+    pvc,
+    running,
+    stored,
+    volume,
+    workload,
+)
 
 ODD_VALUES = (None, "", "x", "\ud800", "9999-12-31T23:59:59Z", -1, 10**30, 1.5, True, [], ["x"], [{}], {}, {"0": {}})
 
@@ -72,8 +82,8 @@ def plan(snapshot, live, protects):
         snapshot, live, [running("db-2", uid="newer"), running("web-1")], can_park=True, may_edit=True
     )
     found = evidence(given.snapshot, "- primary@2 -", live)
-    planner = LeaderPlanner(given.snapshot, found, keeps=True, delays=True, fences=protects)
-    forecast = planner.add_to(forecast_applications(given, protects=protects))
+    planner = LeaderPlanner(given.snapshot, found, protected(given, protects).scope)
+    forecast = planner.add_to(forecast_applications(protected(given, protects)))
     new_values(all_writes(forecast), given.snapshot, given.live)
     return forecast
 
@@ -142,7 +152,7 @@ def test_after_an_error_a_pods_replacement_is_stopped_and_other_pods_are_parked(
     pods = [NEW_DB, running("queue-0", "newer", has_identity=True)]
     given = forecast_input([*DB, pod("queue-0", "StatefulSet queue")], pods=pods, can_park=True, hosts_by_node=HOSTS)
 
-    parking = forecast_applications(given, protects=False).parking
+    parking = forecast_applications(given).parking
 
     assert [parked.name for parked in parking.pods] == ["shop/queue-0"]
     assert parking.stopping == {"host-1": ("new",)}

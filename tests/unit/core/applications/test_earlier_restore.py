@@ -37,7 +37,7 @@ def restored(snapshot, live, pods_by_node, open_run=None, **fields):
 
 
 def forecast(*arguments, **fields):
-    return forecast_applications(restored(*arguments, **fields), protects=False)
+    return forecast_applications(restored(*arguments, **fields))
 
 
 @pytest.mark.parametrize("live", [PARKED, DB], ids=["a run", "a manual restore"])

@@ -18,6 +18,7 @@ from tests.unit.core.applications.objects import (
     forecast_input,
     kinds_and_subjects,
     pod,
+    protected,
     pvc,
     running,
     stored,
@@ -39,7 +40,7 @@ FINISHED_JOB = stored("Job", "shop/pay", status={"conditions": [{"type": "Comple
 
 
 def screen(*arguments, shows_all=False, **fields):
-    applications = forecast_applications(forecast_input(*arguments, **fields), protects=False).applications
+    applications = forecast_applications(forecast_input(*arguments, **fields)).applications
     plan = builders.plan().model_copy(update={"applications": applications})
     return [text for _, text in application_lines(plan, shows_all=shows_all)]
 
@@ -128,12 +129,7 @@ def cron_job(day, schedule="0 2 * * *", **spec):
     [
         (cron_job(1), cron_job(2), None, ["will repeat its run of 2030-01-02T02:00:00Z"]),
         (cron_job(1), None, NOW_S, ["may repeat the run that was due at 2030-01-02T02:00:00Z"]),
-        (
-            cron_job(2, "1 3 * * *"),
-            cron_job(2, "1 3 * * *"),
-            None,
-            ["may repeat the run that is due at 2030-01-02T03:01:00Z"],
-        ),
+        (cron_job(2, "1 3 * * *"), cron_job(2, "1 3 * * *"), None, []),  # the run sees whether it is still to come
         (cron_job(1), None, NOW_S - 7200, []),  # it fell due during the outage
         (cron_job(1), cron_job(1), NOW_S, []),
         (cron_job(1, "@hourly"), cron_job(2, "@hourly"), NOW_S, []),  # only the run of 03:00 is made up for
@@ -225,7 +221,7 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
         ("Pod", "shop/p", sealed),
     ]
 
-    forecast = forecast_applications(forecast_input(snapshot, live_note="etcd is gone"), protects=True)
+    forecast = forecast_applications(protected(forecast_input(snapshot, live_note="etcd is gone")))
 
     assert forecast.known_by_node is None
     assert forecast.applications.effects == ()
@@ -233,7 +229,6 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
     assert "what runs on w1" in silent
     assert "etcd is gone" in no_live_data
     assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable
-    assert len(forecast.gaps) == 2
 
 
 def test_a_node_whose_pods_are_unknown_is_listed_with_its_own_reason():
@@ -282,7 +277,7 @@ def test_the_result_can_wait_for_the_pods_of_any_controller():
     content["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     content["metadata"] |= {"namespace": "shop", "name": "db-1"}
 
-    ready = forecast_applications(forecast_input([(kind, name, content), *JOB]), protects=False).applications.ready
+    ready = forecast_applications(forecast_input([(kind, name, content), *JOB])).applications.ready
 
     assert expected_pods(ready, unlisted_workloads(ready)) == {read_pod(content).workload: 1}
 
@@ -291,7 +286,7 @@ def test_one_unreadable_pod_leaves_only_its_namesake_in_doubt():
     snapshot = [*WEB, workload("StatefulSet", "db"), ("Pod", "shop/db-0", b"damaged")]
     given = forecast_input(snapshot, None, [*OLD_WEB, running("db-0")])
 
-    forecast = forecast_applications(given, protects=False)
+    forecast = forecast_applications(given)
 
     assert forecast.known_by_node == {"w1": [one.uid for one in OLD_WEB]}
     assert forecast.applications.effects == ()
@@ -304,7 +299,7 @@ def test_a_stateful_set_of_another_api_group_is_not_the_built_in_one():
     content["metadata"] |= {"namespace": "shop", "name": "db-0"}
     snapshot = [(kind, name, content), volume("pv", "data"), pvc("data", owner="StatefulSet.apps.kruise.io db")]
 
-    applications = forecast_applications(forecast_input(snapshot, snapshot), protects=False).applications
+    applications = forecast_applications(forecast_input(snapshot, snapshot)).applications
 
     assert applications.effects == ()
     expected = expected_pods(applications.ready, unlisted_workloads(applications.ready))
@@ -344,7 +339,7 @@ def test_a_runtimes_other_tag_for_an_image_is_no_change(evidence):
 def test_the_json_subject_of_a_pv_is_the_same_as_in_stored_plans():
     given = forecast_input([volume("spare")], None, [running("new-0", volumes=("spare",))])
 
-    forecast = forecast_applications(given, protects=False)
+    forecast = forecast_applications(given)
 
     assert forecast.applications.effects[0].subject == "volume spare"
 

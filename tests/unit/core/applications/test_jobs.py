@@ -1,14 +1,26 @@
 import json
+from dataclasses import replace
+from itertools import product
 
 import pytest
 
-from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.model.applications import Protection
+from orchestrator.core.applications.forecast import forecast_applications, no_forecast
+from orchestrator.core.model.applications import Protection, RestoredObjects
 from orchestrator.core.report.plan.applications import check_lines, release_lines
 from tests.support import builders
-from tests.unit.core.applications.objects import effects, forecast_input, pod, protect, running, stored
+from tests.unit.core.applications.objects import (
+    NOW_S,
+    effects,
+    forecast_input,
+    pod,
+    protect,
+    protected,
+    running,
+    stored,
+)
 
 COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}], "completionTime": "2030-01-02T01:00:00Z"}
+FAILED = {"conditions": [{"type": "Failed", "status": "True"}]}
 ACTIVE = {"active": [{"name": "pay", "uid": "shop/pay"}], "lastScheduleTime": "2030-01-02T02:00:00Z"}
 
 
@@ -131,9 +143,154 @@ def test_the_result_lists_a_job_that_the_run_signals(policy, is_signalled):
 
 
 def test_a_rollback_names_the_jobs_that_the_restore_has_cut_off():
-    applications = forecast_applications(forecast_input([], [job()]), protects=False).applications
+    applications = forecast_applications(forecast_input([], [job()])).applications
 
     (effect,) = applications.after_rollback().effects
 
     assert effect.subject == "Job shop/pay"
     assert effect.kind == "false-success"
+
+
+def kinds(given):
+    return {write.kind for write in protect(given)[0].writes}
+
+
+@pytest.mark.parametrize("owner", ["", "CronJob night"])
+@pytest.mark.parametrize(
+    ("status", "fields"),
+    [
+        (FAILED, {}),
+        (COMPLETE, {"restores_volumes": True}),
+        ({"succeeded": 1, "completedIndexes": "0"}, {"restores_volumes": True}),
+    ],
+)
+def test_work_that_has_failed_or_may_be_reverted_is_suspended(status, fields, owner):
+    given = forecast_input([job(owner=owner), shard(0)], [job(status, owner=owner)], [], **fields)
+
+    forecast, restored = protect(given)
+
+    assert restored.get("Job", "shop/pay").spec.suspend
+    assert not restored.get("Job", "shop/pay").status.conditions
+    assert not restored.get("Job", "shop/pay").status.succeeded
+    assert not restored.names("Pod")
+    assert any(write.awaits_operator for write in forecast.writes) is (not owner)
+
+
+def suspended_job():
+    return stored("Job", "shop/pay", {"suspend": True})
+
+
+def test_a_job_that_someone_has_suspended_stays_so_and_waits_for_nobody():
+    (write,) = protect(forecast_input([job()], [suspended_job()], []))[0].writes
+
+    assert write.kind == "suspend-job"
+    assert not write.awaits_operator
+
+
+RAN = RestoredObjects(jobs=("shop/pay",), cron_jobs={"shop/night": 0})
+HELD = RestoredObjects(suspended_jobs=("shop/pay",))
+ABSENT = RestoredObjects()
+
+
+@pytest.mark.parametrize(
+    ("live", "restored", "expected"),
+    [
+        ([job(COMPLETE)], RAN, {"finish-job"}),
+        ([job(COMPLETE)], HELD, {"finish-job"}),
+        ([cron_job()], RAN, {"suspend-job", "forget-run"}),
+        ([cron_job()], ABSENT, set()),
+        ([suspended_job()], RAN, {"suspend-job", "forget-run"}),
+        ([suspended_job()], HELD, set()),
+        ([job(), cron_job(suspend=True)], RAN, {"suspend-cron-job"}),
+        ([job(), cron_job(suspend=True)], HELD, set()),
+        (None, RAN, {"suspend-job", "forget-run"}),
+        (None, HELD, set()),
+        (None, ABSENT, set()),
+    ],
+)
+def test_a_rollback_uses_only_what_has_happened_since_the_restore(live, restored, expected):
+    before = [cron_job(), job(owner="CronJob night")]
+
+    assert kinds(forecast_input(before, live, [], rolled_back=restored)) == expected
+
+
+@pytest.mark.parametrize(("restored_s", "expected"), [(0, {"skip-runs"}), (int(NOW_S) - 3630, set())])
+def test_a_run_that_the_restore_has_only_skipped_is_not_skipped_by_its_rollback(restored_s, expected):
+    before = cron_job({"lastScheduleTime": "2030-01-01T02:00:00Z"})
+    restored = RestoredObjects(cron_jobs={"shop/night": restored_s})
+
+    assert kinds(forecast_input([before], [cron_job()], rolled_back=restored)) == expected
+
+
+def ended(name):
+    return replace(running(name), containers=())
+
+
+DUE = {"lastScheduleTime": "2030-01-01T02:00:00Z"}
+LAST_RUN = f"night-{int(NOW_S - 3630) // 60}-bbbbb"
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "pods", "expected"),
+    [
+        ([job()], [], set()),
+        ([job()], [ended("pay-bbbbb")], {"suspend-job"}),
+        ([job()], [ended("pay-3-bbbbb")], {"suspend-job"}),
+        ([job()], None, {"suspend-job"}),
+        ([job(), stored("Node", "silent")], [], {"suspend-job"}),
+        ([stored("Job", "shop/pay", {"ttlSecondsAfterFinished": 0})], [], {"suspend-job"}),
+        ([cron_job(DUE)], [], set()),
+        ([cron_job(DUE)], [ended(LAST_RUN)], {"skip-runs"}),
+        ([cron_job(DUE)], None, {"skip-runs"}),
+        ([cron_job(DUE, successfulJobsHistoryLimit=0)], [], {"skip-runs"}),
+        ([cron_job(DUE, jobTemplate={"spec": {"ttlSecondsAfterFinished": 60}})], [], {"skip-runs"}),
+    ],
+)
+def test_without_live_objects_the_hosts_show_whether_work_has_begun(snapshot, pods, expected):
+    assert kinds(forecast_input(snapshot, None, pods)) == expected
+
+
+def test_a_failed_forecast_holds_back_what_is_unknown():
+    given = protected(forecast_input([job(), cron_job(DUE)]))
+
+    assert {write.kind for write in no_forecast(given, "it timed out").writes} == {"suspend-job", "skip-runs"}
+
+
+SUBJECTS = {
+    True: [
+        {"kind": "ServiceAccount", "name": "renewer", "namespace": "shop"},
+        {"kind": "User", "name": "system:serviceaccount:shop:renewer"},
+        {"kind": "Group", "name": "system:serviceaccounts:shop"},
+    ],
+    False: [{"kind": "ServiceAccount", "name": "renewer", "namespace": "other"}, {"kind": "User", "name": "renewer"}],
+}
+RULES = {
+    True: [("", "secrets", "patch"), ("*", "secrets", "*"), ("", "secrets", "create")],
+    False: [("", "secrets", "get"), ("*", "*", "*"), ("", "configmaps", "patch"), ("example.com", "secrets", "patch")],
+}
+BINDINGS = [
+    ("RoleBinding", "shop/binding", "Role", "shop/role"),
+    ("RoleBinding", "other/binding", "ClusterRole", "role"),
+    ("ClusterRoleBinding", "binding", "ClusterRole", "role"),
+]
+
+
+@pytest.mark.parametrize(("is_bound", "writes_secrets"), list(product((True, False), repeat=2)))
+def test_a_cron_job_whose_role_writes_secrets_runs_again_and_the_plan_says_so(is_bound, writes_secrets):
+    template = {"jobTemplate": {"spec": {"template": {"spec": {"serviceAccountName": "renewer"}}}}}
+    live = [cron_job(**template), job(COMPLETE, owner="CronJob night")]
+    for subject, (group, resource, verb), names in product(SUBJECTS[is_bound], RULES[writes_secrets], BINDINGS):
+        binding_kind, binding, role_kind, role = names
+        rbac = [
+            (role_kind, role, {"rules": [{"apiGroups": [group], "resources": [resource], "verbs": [verb]}]}),
+            (binding_kind, binding, {"subjects": [subject], "roleRef": {"kind": role_kind, "name": "role"}}),
+        ]
+
+        forecast, _ = protect(forecast_input([cron_job(DUE, **template), job(owner="CronJob night"), *rbac], live))
+
+        repeated = [effect.subject for effect in forecast.applications.effects if "write Secrets" in effect.what]
+        if is_bound and writes_secrets:
+            assert repeated == ["CronJob shop/night", "Job shop/pay"]
+            assert not forecast.writes
+        else:
+            assert {write.kind for write in forecast.writes} == {"skip-runs", "finish-job"}

@@ -4,13 +4,14 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
+from orchestrator.core.applications.scope import CORRECTIONS, CopyScope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
 from orchestrator.core.leaders.protection import (
     LeaderPlanner,
     changed_since_plan,
     check_leaders,
-    endangered,
+    is_endangered,
     leaders_after_rollback,
     leaders_to_recheck,
 )
@@ -33,11 +34,15 @@ from tests.unit.core.applications.databases import (
 )
 from tests.unit.core.applications.objects import forecast_input, pod, running, store, stored
 
+CONFLICTS = ("primary@1 - replica@2", "- primary@2 primary@2", "- stopped-primary@2 stopped-primary@2")
+
 
 def decide(objects, *arguments, protects=True, keeps=True, reverts_volumes=False, **fields):
     """Return the only leader, the writes, and the copy of the snapshot."""
     snapshot = store(objects) if isinstance(objects, list) else objects
-    planner = LeaderPlanner(snapshot, evidence(snapshot, *arguments, **fields), keeps, keeps, protects, reverts_volumes)
+    planner = LeaderPlanner(
+        snapshot, evidence(snapshot, *arguments, **fields), CopyScope(keeps, protects), reverts_volumes
+    )
     forecast = planner.add_to(ApplicationForecast(Applications(), {}))
     (leader,) = forecast.applications.leaders
     assert [effect.kind for effect in forecast.applications.effects] == [f"leader-{leader.state}"]
@@ -83,7 +88,35 @@ def test_without_live_objects_the_hosts_show_the_primary_or_it_is_fenced(databas
     assert bool(writes) == (state != "unchanged" or leader.must_restart)
     assert read_record(copy, leader).leader == (primary or "")
     assert read_record(copy, leader).is_fenced == (primary is None)
-    assert not endangered([leader])
+    assert is_endangered(leader) is (servers in CONFLICTS)
+
+
+@pytest.mark.parametrize("servers", CONFLICTS)
+def test_a_conflict_is_refused_and_its_override_fences_unless_protection_is_off(database, servers):
+    fenced, _, _ = decide(database(), servers)
+    unfenced, writes, _ = decide(database(), servers, protects=False)
+
+    (blocker,) = check_leaders([fenced])
+    assert blocker.remedy.endswith("--override leader-changed fences it")
+    (blocker,) = check_leaders([unfenced])
+    assert blocker.remedy.endswith("--override leader-changed accepts the risk")
+    assert not writes
+    assert not list(check_leaders([unfenced], is_rollback=True))
+
+
+def test_a_lagging_record_that_agrees_with_the_snapshot_needs_no_fence(database):
+    leader, writes, _ = decide(database(), "- - -", database(), False)
+
+    assert leader.is_at_risk
+    assert not writes
+    assert decide(database(), "replica@1 - -", database(), False)[0].action == "fenced"
+
+
+@pytest.mark.parametrize("servers", ["-", "detached@1", "stopped-primary@1", "replica@1"])
+def test_no_evidence_fences_a_single_instance(database, servers):
+    for live in (None, database("db-2", 2), database("", 1, INSTANCES[:1])):
+        leader, _, _ = decide(database(instances=INSTANCES[:1]), servers, live)
+        assert leader.action != "fenced"
 
 
 @pytest.mark.parametrize(
@@ -142,14 +175,14 @@ def test_without_any_edits_only_a_known_change_refuses(database, servers, is_ref
     leader, writes, _ = decide(database(), servers, protects=False, keeps=False)
 
     assert not writes
-    assert bool(endangered([leader])) is is_refused
+    assert is_endangered(leader) is is_refused
 
 
 def test_reverted_volumes_keep_the_snapshots_primary(database):
     leader, writes, _ = decide(database(), "- primary@2 -", reverts_volumes=True)
 
     assert not writes
-    assert not endangered([leader])
+    assert not is_endangered(leader)
 
 
 def test_a_single_instance_is_never_fenced(database):
@@ -162,7 +195,7 @@ def test_a_single_instance_is_never_fenced(database):
 def test_a_primary_that_the_snapshot_lacks_cannot_be_kept(database):
     leader, _, copy = decide(database(), "replica@2 replica@2 replica@2 primary@2")
 
-    assert endangered([leader])
+    assert is_endangered(leader)
     assert read_record(copy, leader).is_fenced
 
 
@@ -172,7 +205,7 @@ def test_a_primary_on_a_newer_volume_cannot_be_kept(database, primary):
 
     leader, _, _ = decide(database(), live=database(primary, 3), pods=pods)
 
-    assert endangered([leader])
+    assert is_endangered(leader)
 
 
 def test_no_replica_is_promoted_while_the_primarys_pod_is_recreated(database):
@@ -193,7 +226,7 @@ def test_an_encrypted_record_is_compared_but_not_written(database):
     leader, writes, _ = decide(snapshot, "- primary@2 -")
 
     assert not writes
-    assert endangered([leader])
+    assert is_endangered(leader)
 
 
 def test_an_unreadable_record_is_unknown():
@@ -227,7 +260,7 @@ def test_a_primary_that_has_restarted_on_an_unreached_host_delays_the_failover(d
     snapshot = store(database())
     status = {"conditions": [{"type": "Ready", "status": ready}]}
     live = [*database(), stored("Pod", "shop/db-1", status=status, uid="newer")]
-    planner = LeaderPlanner(snapshot, evidence(snapshot, "- replica@1 replica@1", live), True, True, False)
+    planner = LeaderPlanner(snapshot, evidence(snapshot, "- replica@1 replica@1", live), CORRECTIONS)
 
     forecast = planner.add_to(ApplicationForecast(Applications(), {}, live=store(live)))
 
@@ -237,7 +270,7 @@ def test_a_primary_that_has_restarted_on_an_unreached_host_delays_the_failover(d
 def test_a_lagging_member_that_names_a_newer_instance_refuses(database):
     leader, _, _ = decide(database(), live=database("db-4", 2), is_current=False)
 
-    assert endangered([leader])
+    assert is_endangered(leader)
 
 
 @pytest.mark.parametrize(("servers", "is_refused"), [("replica@3 replica@3 -", False), ("primary@4 - -", True)])
@@ -245,13 +278,13 @@ def test_a_standby_cluster_is_at_risk_only_after_its_promotion(servers, is_refus
     leader, writes, _ = decide(patroni(standby_cluster={"host": "source"}), servers)
 
     assert not writes
-    assert bool(endangered([leader])) is is_refused
+    assert is_endangered(leader) is is_refused
 
 
 def test_a_paused_patroni_would_not_promote_the_kept_leader():
     leader, _, _ = decide(patroni(pause=True), "- source@2 replica@2")
 
-    assert endangered([leader])
+    assert is_endangered(leader)
 
 
 @pytest.mark.parametrize("record", [mariadb, longhorn, rook, kubevirt])
@@ -261,7 +294,7 @@ def test_other_known_systems_are_compared_but_never_written(record):
 
         assert leader.state == state
         assert not writes
-        assert bool(endangered([leader])) == (state == "changed" and record is mariadb)
+        assert is_endangered(leader) == (state == "changed" and record is mariadb)
 
 
 def test_unknown_operators_share_one_warning():
@@ -271,7 +304,7 @@ def test_unknown_operators_share_one_warning():
         objects += [pod(f"{owner.split()[1]}-{number}", owner, **spec) for number in range(2)]
     objects.append(pod("alone-0", "PodSet.example.com alone", **spec))
 
-    (effect,) = forecast_applications(forecast_input(objects), protects=False).applications.effects
+    (effect,) = forecast_applications(forecast_input(objects)).applications.effects
 
     assert effect.kind is EffectKind.REPLICATED_DATA
     assert effect.subject == "PodSet shop/kafka, Redis shop/cache"
@@ -303,7 +336,7 @@ def test_by_default_a_known_primary_is_kept_but_nothing_is_fenced(database, serv
 
     assert leader.action == action
     assert bool(writes) == (action == "kept")
-    assert bool(endangered([leader])) is is_refused
+    assert is_endangered(leader) is is_refused
 
 
 @pytest.mark.parametrize("primary", ["db-1", "db-2"])
@@ -325,7 +358,7 @@ def test_another_database_of_the_same_name_is_not_kept(primary, part, field, old
     leader, writes, _ = decide(snapshot, live=live, protects=False)
 
     assert not writes
-    assert endangered([leader])
+    assert is_endangered(leader)
 
 
 @pytest.mark.parametrize(("system_id", "is_other"), [("7", False), ("", False), ("8", True)])
@@ -363,7 +396,7 @@ def test_a_hibernated_cluster_is_left_alone():
     leader, writes, _ = decide([entry for entry in cloudnative_pg() if entry[0] != "Pod"])
 
     assert not writes
-    assert not endangered([leader])
+    assert not is_endangered(leader)
 
 
 @pytest.mark.parametrize(("renewed", "kind"), [("2029", "ConfigMap"), ("2031", "Endpoints")])
@@ -392,7 +425,7 @@ def test_storage_only_warns_and_never_hides_a_database():
         return [*replicas, kubevirt(changes), *patroni(INSTANCES[changes], changes + 1)]
 
     snapshot = store(objects(0))
-    planner = LeaderPlanner(snapshot, evidence(snapshot, live=objects(1)), keeps=True, delays=True, fences=False)
+    planner = LeaderPlanner(snapshot, evidence(snapshot, live=objects(1)), CORRECTIONS)
     applications = planner.add_to(ApplicationForecast(Applications(), {})).applications
     plan = builders.plan().model_copy(update={"applications": applications})
 
@@ -416,9 +449,9 @@ def test_without_its_node_a_primary_is_awaited_only_if_its_pod_is_recreated(data
     pods = [running("db-1", uid="newer", volumes=("pv-db-1",))]
     given = replace(forecast_input(database(), lost_nodes={"w1"}, can_park=can_park), pods_by_node={"w2": pods})
     found = evidence(given.snapshot, live=database(), pods=pods)
-    planner = LeaderPlanner(given.snapshot, found, keeps=True, delays=True, fences=False)
+    planner = LeaderPlanner(given.snapshot, found, CORRECTIONS)
 
-    forecast = planner.add_to(forecast_applications(given, protects=False))
+    forecast = planner.add_to(forecast_applications(given))
 
     assert bool(forecast.writes) == (can_park and database is patroni)
     assert forecast.writes or "db-1 cannot start" in forecast.applications.unknown[-1]

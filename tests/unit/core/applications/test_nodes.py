@@ -58,7 +58,7 @@ def test_without_the_live_objects_a_namesake_may_be_on_an_omitted_node(node, pod
 def test_an_unchanged_stateful_set_on_an_omitted_node_is_reported_as_unknown():
     given = forecast_input(database("w2"), database("w2"), [], listed_nodes=["w1"])
 
-    applications = forecast_applications(given, protects=False).applications
+    applications = forecast_applications(given).applications
 
     assert applications.effects == ()
     assert "StatefulSet shop/db" in applications.unknown[1]

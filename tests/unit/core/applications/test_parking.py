@@ -39,7 +39,7 @@ from tests.unit.core.applications.objects import (
 def forecast(snapshot, pods_by_node, live=None, **fields):
     terms = {"hosts_by_node": HOSTS, "workers": list(HOSTS), "can_park": True, **fields}
     current = replace(forecast_input(snapshot, live, **terms), pods_by_node=pods_by_node)
-    return forecast_applications(current, protects=False)
+    return forecast_applications(current)
 
 
 def parking(*arguments, **fields):

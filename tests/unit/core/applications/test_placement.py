@@ -9,6 +9,7 @@ from orchestrator.core.applications.forecast import forecast_applications, no_fo
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_placement import later_nodes, later_pods, lost_ranges
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
+from orchestrator.core.applications.scope import CORRECTIONS
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.parking import Parking
@@ -167,7 +168,7 @@ OBSTACLES = {
     "an earlier restore": lambda move: move.fields.update(may_be_restored=True),
     "a saved plan": lambda move: move.fields.update(is_saved=True),
     "a runbook": lambda move: move.fields.update(is_for_runbook=True),
-    "park: false": lambda move: move.fields.update(may_edit=False),
+    "a plain rollback": lambda move: move.fields.update(may_edit=False),
     "encryption": lambda move: move.live.update({("Pod", "shop/db-0"): SEALED}),
 }
 
@@ -381,10 +382,10 @@ def test_after_an_earlier_restore_no_node_has_left_and_only_a_later_one_stays():
     ("fields", "is_in_copy", "is_warned"),
     [
         ({"is_saved": True}, False, False),
-        ({"is_saved": True, "has_member": False}, False, True),
-        ({"is_saved": True, "protects": True}, True, False),
+        ({"is_saved": True, "has_member": False}, True, False),
+        ({"is_saved": True, "is_for_runbook": True}, True, False),
         ({"may_edit": False}, False, True),
-        ({"may_edit": False, "protects": True}, True, False),
+        ({"can_park": False}, True, False),
         ({"live_note": "no quorum"}, True, False),
     ],
 )
@@ -399,11 +400,9 @@ def test_a_newer_node_is_kept_by_the_copy_or_the_run_or_else_reported(fields, is
     ("fields", "cidr", "is_warned"),
     [
         ({"is_saved": True}, "r1", False),
-        ({"is_saved": True, "protects": True}, "r1", False),
-        ({"is_saved": True, "has_member": False}, "r1", True),
-        ({"is_saved": True, "has_member": False, "protects": True}, "r2", False),
+        ({"is_saved": True, "has_member": False}, "r2", False),
         ({"may_edit": False}, "r1", True),
-        ({"may_edit": False, "protects": True}, "r2", False),
+        ({"can_park": False}, "r2", False),
     ],
 )
 def test_a_node_that_has_registered_again_is_kept_by_the_copy_or_the_run_or_else_reported(fields, cidr, is_warned):
@@ -414,10 +413,10 @@ def test_a_node_that_has_registered_again_is_kept_by_the_copy_or_the_run_or_else
 
 
 def test_an_encrypted_node_is_not_carried_over():
-    given = ForecastInput(store([]), NOW_S, store([("Node", "new", SEALED + b"{}")]), may_edit=True)
+    given = ForecastInput(store([]), NOW_S, store([("Node", "new", SEALED + b"{}")]), scope=CORRECTIONS)
     given.live.decrypt = lambda value, _key: value.removeprefix(SEALED)
 
-    forecast = forecast_applications(given, protects=False)
+    forecast = forecast_applications(given)
 
     assert all_writes(forecast) == ()
     assert kinds(forecast) == {EffectKind.NODE_FORGOTTEN}
@@ -471,7 +470,7 @@ def test_without_live_objects_a_vanished_pod_may_be_on_an_unknown_worker():
 
 
 def test_a_failed_forecast_warns_of_newer_workers():
-    assert UNSEEN_WORKERS in no_forecast(store([]), "it timed out").applications.unknown
+    assert UNSEEN_WORKERS in no_forecast(ForecastInput(store([]), NOW_S), "it timed out").applications.unknown
 
 
 def test_the_carried_objects_come_back_from_their_file_unless_it_is_damaged():

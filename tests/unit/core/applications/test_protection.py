@@ -39,7 +39,8 @@ def test_no_history_of_a_volume_ends_with_wanted_data_deleted_or_offered():
 
         assert len(forecast.writes) <= 1, case
         result = restored.get("PersistentVolume", "pv")
-        if before in ("terminating", "released"):
+        is_unchanged = before == after and old_policy == new_policy and (name, uid) == pvcs[0]
+        if before in ("terminating", "released") and not is_unchanged:
             assert result.spec.persistentVolumeReclaimPolicy == "Retain", case
         is_wanted = after == "bound" or (after in PVC_STATES and new_policy == "Retain")
         if is_wanted and before in ("missing", "free"):
@@ -85,8 +86,7 @@ def test_a_recreated_pvc_keeps_both_pvs_and_is_still_reported():
 def test_a_pv_that_would_be_deleted_is_retained_by_default(may_edit):
     given = forecast_input([volume("disk", "gone")], may_edit=may_edit)
 
-    forecast = forecast_applications(given, protects=False)
+    forecast = forecast_applications(given)
 
     assert bool(forecast.writes) is may_edit
     assert bool(forecast.applications.effects) is not may_edit
-    assert forecast.applications.needs_protection is not may_edit

@@ -23,7 +23,7 @@ def service(owner="Deployment web"):
 def restore(objects, pods, can_park=True):
     """Return the Services that lose all endpoints, and the pods that stay ready in the copy."""
     given = forecast_input(objects, pods=pods, can_park=can_park)
-    forecast = forecast_applications(given, protects=False)
+    forecast = forecast_applications(given)
     copy = given.snapshot.with_changes(new_values(ordered_writes(None, (), forecast.parking), given.snapshot, None))
     ready = [name for name, pod in copy.items("Pod") if "Ready" in true_conditions(pod)]
     assert [endpoint.pod for endpoint in ready_endpoints(copy)["shop/web"]] == ready

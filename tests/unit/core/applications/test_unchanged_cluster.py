@@ -9,13 +9,14 @@ from random import Random
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.leaders.protection import LeaderPlanner
+from orchestrator.core.leaders.protection import LeaderPlanner, check_leaders
 from tests.unit.core.applications.cloud import Cloud, attachment_name, live_through, status_name
 from tests.unit.core.applications.databases import INSTANCES, cloudnative_pg, evidence, patroni
 from tests.unit.core.applications.objects import (
     DELETING,
     all_writes,
     forecast_input,
+    protected,
     pvc,
     running,
     store,
@@ -89,11 +90,18 @@ def unchanged_cluster(random, is_readable):
 def test_the_copy_of_an_unchanged_cluster_changes_no_object(is_readable):
     for seed in range(50):
         cloud, given, found = unchanged_cluster(Random(seed), is_readable)
-        planner = LeaderPlanner(given.snapshot, found, keeps=True, delays=True, fences=False)
+        given = protected(given)
+        planner = LeaderPlanner(given.snapshot, found, given.scope)
 
-        forecast = planner.add_to(forecast_applications(given, protects=False))
+        forecast = planner.add_to(forecast_applications(given))
 
         writes = list(all_writes(forecast))
+        (leader,) = forecast.applications.leaders
+        if leader.state == "changed":
+            # A leftover volume has a higher timeline. Only etcd and a running primary together rule out a failover.
+            has_primary = any(server.role == "primary" for server in found.servers.values())
+            assert not (is_readable and has_primary), seed
+            continue
         if not is_readable:
             doubtful = {"stuck"}
             for use in cloud.attached:
@@ -102,6 +110,7 @@ def test_the_copy_of_an_unchanged_cluster_changes_no_object(is_readable):
             writes = [write for write in writes if doubtful.isdisjoint((write.name, write.argument))]
         assert not writes, seed
         assert not forecast.errors, seed
+        assert not list(check_leaders(forecast.applications.leaders)), seed
 
 
 @pytest.mark.parametrize(
@@ -112,6 +121,6 @@ def test_an_unchanged_pv_is_retained_if_anything_else_may_have_changed(replicas,
     snapshot = [volume("stuck", "gone"), workload("Deployment", "provisioner")]
     live = [volume("stuck", "gone"), workload("Deployment", "provisioner", replicas)]
 
-    forecast = forecast_applications(forecast_input(snapshot, live, may_edit=True, **doubt), protects=False)
+    forecast = forecast_applications(forecast_input(snapshot, live, may_edit=True, **doubt))
 
     assert [write.kind for write in forecast.writes] == ["retain-volume"]

@@ -1,0 +1,175 @@
+"""Read the live objects for a forecast: from a member that responds, or else from a master's disk."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from itertools import chain
+
+from orchestrator.app.restore.checks import CheckedRestore
+from orchestrator.app.restore.cost import DetailedCost
+from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.live_keys import read_live_values
+from orchestrator.app.session.terminal import unless_interrupted
+from orchestrator.core import timeouts
+from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify
+from orchestrator.core.applications.parking import unseen_replacements
+from orchestrator.core.applications.scope import Purpose
+from orchestrator.core.applications.successors import possible_successors
+from orchestrator.core.cost.live_keys import VALUES_PER_PAGE
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.pods import HostPod
+from orchestrator.core.leaders.table import find_leaders
+from orchestrator.core.model.cost import ChangeKind
+from orchestrator.etcd.members import ResponseError
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS
+from orchestrator.kubernetes.registry import parse_key
+
+_MAX_OPTIONAL_DOWNLOAD_BYTES = 64 << 20
+"""The largest database that is downloaded if no PV, Job, CronJob or database depends on it."""
+_MAX_RESIZE_CANDIDATES = 256
+"""The number of changed pods that are read only to find a resize. They take about 2 MB."""
+_OPTIONAL_READ_S = 10
+_NUMBERED = re.compile(r".*-\d+")
+_SCHEDULED = re.compile(r".*-\d{8}-[a-z0-9]{5}")
+
+
+async def read_live(
+    cluster: Cluster,
+    checked: CheckedRestore,
+    masters: Mapping[str, HostFacts],
+    costing: DetailedCost,
+    host_pods: Mapping[str, Sequence[HostPod]],
+    began_s: float,
+) -> tuple[OutlineStore, str]:
+    """Return the live objects, and why they may lack the last writes. Raises ResponseError.
+
+    The time limit counts from ``began_s``, when the comparison with the live keys began.
+    """
+    source = checked.source
+    scan = checked.scan
+    pods = list(chain(*host_pods.values()))
+    if member := masters.get(costing.cost.compared_with):
+        live = await _read_changes(cluster, member, checked, costing, pods)
+        # A member without any Namespace has started empty, and knows nothing of the applications.
+        if live.names("Namespace") or not scan.outlines.names("Namespace"):
+            return live, "" if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
+    if source.has_last_writes:
+        return scan.outlines, "the salvaged data may lack them"
+    if source.salvage_losses:
+        raise ResponseError("no master has later data")
+    replay = source.replay
+    if replay and replay.ends_in_live_wal and replay.revision == replay.end_revision:
+        return scan.outlines, replay.end_note
+    live, host = await _read_disk(cluster, checked, masters.values(), pods, began_s)
+    return live, f"the database on {host} may lack them"
+
+
+async def _read_disk(
+    cluster: Cluster, checked: CheckedRestore, masters: Collection[HostFacts], pods: Sequence[HostPod], began_s: float
+) -> tuple[OutlineStore, str]:
+    scan = checked.scan
+    request = checked.prepared.request
+    if not (has_work_or_data(scan.outlines) or any(map(_has_work_or_data_on_host, pods))):
+        return await read_from_disks(cluster, masters, scan.facts, timeouts.ADVICE_S, _MAX_OPTIONAL_DOWNLOAD_BYTES)
+    if Purpose.ROLLBACK in request.purpose:  # it has a time limit of its own, and the hosts show the most
+        return await read_from_disks(cluster, masters, scan.facts, timeouts.OPTIONAL_COPY_S)
+    left_s = timeouts.LIVE_OBJECTS_S - (cluster.clock.monotonic() - began_s)
+    if request.will_prompt and any(facts.volume.database_bytes > _MAX_OPTIONAL_DOWNLOAD_BYTES for facts in masters):
+        cluster.reporter.note("Ctrl-C skips the reading of the live objects; the plan then holds back what is unknown")
+    reading = read_from_disks(cluster, masters, scan.facts, left_s)
+    found = await unless_interrupted(reading, cluster.stop, will_prompt=request.will_prompt)
+    if found is None:
+        raise ResponseError("you have interrupted the download of etcd's database")
+    return found
+
+
+def has_work_or_data(snapshot: OutlineStore) -> bool:
+    """Return whether the snapshot has anything that the live objects could protect."""
+    return any(map(snapshot.names, ("PersistentVolume", "Job", "CronJob"))) or bool(find_leaders(snapshot))
+
+
+def _has_work_or_data_on_host(pod: HostPod) -> bool:
+    return bool(pod.volumes or _SCHEDULED.fullmatch(pod.name))
+
+
+async def _read_changes(
+    cluster: Cluster, member: HostFacts, checked: CheckedRestore, costing: DetailedCost, host_pods: Sequence[HostPod]
+) -> OutlineStore:
+    if costing.outlined_changes is None:
+        raise ResponseError(f"{member.host} has too many newer objects")
+    snapshot = checked.scan.outlines
+    values: dict[bytes, bytes | None] = {}
+    wanted = []
+    other_pods = {}
+    for key, change in costing.outlined_changes.items():
+        if change is ChangeKind.DELETED:
+            values[key] = None
+        elif _is_worth_reading(snapshot.prefix, key, change):
+            wanted.append(key)
+        elif (place := parse_key(snapshot.prefix, key)).resource == "pods":
+            other_pods[place.full_name] = key
+        elif place.resource in CONFIGURATION_KINDS and change is ChangeKind.CREATED:
+            values[key] = b""  # only its name matters
+    created = other_pods.keys() - snapshot.names("Pod")
+    names = set(unseen_replacements(snapshot, created, host_pods))
+    if is_after_restore(checked, costing):
+        names.update(pods_to_verify(snapshot, other_pods, host_pods))
+    wanted += [other_pods[name] for name in sorted(names)]
+    try:
+        values |= await read_live_values(cluster, member, wanted, costing.cost.live_revision)
+    except ResponseError as error:
+        raise ResponseError(f"the objects on {member.host} cannot be read: {error}") from error
+    candidates = [other_pods[name] for name in sorted(other_pods.keys() - created - names)[:_MAX_RESIZE_CANDIDATES]]
+    with suppress(ResponseError, TimeoutError):  # the plan reports unread pods
+        async with asyncio.timeout(_OPTIONAL_READ_S):
+            values |= await read_live_values(cluster, member, candidates, costing.cost.live_revision)
+    return snapshot.with_changes(values)
+
+
+def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> bool:
+    key = parse_key(prefix, etcd_key)
+    # Pods are most of the data, and the hosts report them. But a StatefulSet's new pod has the old pod's name, so only
+    # the object shows that it was replaced.
+    if key.resource == "pods":
+        return change is ChangeKind.CHANGED and bool(_NUMBERED.fullmatch(key.name))
+    if key.resource in CONFIGURATION_KINDS:  # Helm's records are large, and no pod uses them
+        return change is ChangeKind.CHANGED and not key.name.startswith("sh.helm.release.")
+    if key.resource == "replicasets":  # only its owner matters
+        return change is ChangeKind.CREATED
+    return key.resource != "endpoints"
+
+
+async def read_successors(
+    cluster: Cluster, member: HostFacts, costing: DetailedCost, snapshot: OutlineStore, live: OutlineStore
+) -> dict[bytes, bytes | None]:
+    """Read as many as the time allows. The others restart."""
+    pods = defaultdict(list)
+    start = snapshot.etcd_key("Pod", "")
+    for key, change in (costing.outlined_changes or {}).items():
+        if key.startswith(start):
+            pods[change].append(key.removeprefix(start).decode(errors="replace"))
+    names = possible_successors(snapshot, pods[ChangeKind.CREATED], pods[ChangeKind.DELETED])
+    keys = [snapshot.etcd_key("Pod", name) for name in names if name not in live.names("Pod")]
+    values: dict[bytes, bytes | None] = {}
+    with suppress(ResponseError, TimeoutError):
+        async with asyncio.timeout(_OPTIONAL_READ_S):
+            for first in range(0, len(keys), VALUES_PER_PAGE):
+                page = keys[first : first + VALUES_PER_PAGE]
+                values |= await read_live_values(cluster, member, page, costing.cost.live_revision)
+    return values
+
+
+def open_restore(checked: CheckedRestore) -> str | None:
+    if checked.predecessor and checked.predecessor.may_have_replaced_data:
+        return checked.predecessor.run
+    return None
+
+
+def is_after_restore(checked: CheckedRestore, costing: DetailedCost) -> bool:
+    return bool(open_restore(checked)) or may_be_restored(checked.masters.values(), checked.scan.facts, costing.cost)

@@ -1,0 +1,54 @@
+"""What the hosts show of Jobs. kubelet keeps the logs of a finished pod until that pod's object is deleted."""
+
+from __future__ import annotations
+
+import re
+from itertools import chain
+
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.kubernetes.outlines import Outline
+
+_SCHEDULED_POD = re.compile(r"(.+)-([0-9]{8})(-[0-9]+)?-[a-z0-9]{5}")
+_JOB_POD = re.compile(r"((.+?)(?:-[0-9]+)?)-[a-z0-9]{5}")
+_LONGEST_JOB_NAME = 52
+"""A pod's name has at most 63 characters. A longer Job's name may be cut to make room for its index and its suffix."""
+_SLOT_SUFFIX = "-12345678"
+
+
+class JobTraces:
+    """``last_run_s`` has the time of each CronJob's last run that has left a pod. The pod's name has that time."""
+
+    def __init__(self, forecast_input: ForecastInput) -> None:
+        self._snapshot = forecast_input.snapshot
+        self._has_all_hosts = bool(forecast_input.pods_by_node) and not forecast_input.silent_nodes
+        self._jobs: set[str] = set()
+        self.last_run_s: dict[str, int] = {}
+        for pod in chain.from_iterable(forecast_input.pods_by_node.values()):
+            if match := _JOB_POD.fullmatch(pod.name):  # the number may be an index, or the end of the Job's name
+                self._jobs.update(f"{pod.namespace}/{name}" for name in match.groups())
+            match = _SCHEDULED_POD.fullmatch(pod.name)
+            if match and 60 * int(match[2]) <= forecast_input.now_s:
+                name = f"{pod.namespace}/{match[1]}"
+                self.last_run_s[name] = max(self.last_run_s.get(name, 0), 60 * int(match[2]))
+
+    def shows_every_run(self, name: str) -> bool:
+        """Return whether a CronJob's last run would have left a pod on a host that has responded."""
+        cron_job = self._snapshot.get("CronJob", name, "CronJobRuns")
+        if cron_job is None or not self._would_show(name + _SLOT_SUFFIX, cron_job.spec.jobTemplate.spec):
+            return False
+        limits = ("successfulJobsHistoryLimit", "failedJobsHistoryLimit")
+        return not any(cron_job.spec.HasField(limit) and getattr(cron_job.spec, limit) == 0 for limit in limits)
+
+    def has_not_started(self, name: str, job: Outline, cron_job: str | None) -> bool:
+        """Return whether the hosts prove that no pod of a Job has started."""
+        if name in self._jobs or not self._would_show(name, job.spec):
+            return False
+        if cron_job is None:
+            return True
+        # Later runs would have pushed this one out of the CronJob's history.
+        has_later_run = self.last_run_s.get(cron_job, 0) > job.metadata.creationTimestamp.seconds
+        return self.shows_every_run(cron_job) and not has_later_run
+
+    def _would_show(self, name: str, job_spec: Outline) -> bool:
+        is_recognizable = len(name.partition("/")[2]) <= _LONGEST_JOB_NAME
+        return self._has_all_hosts and is_recognizable and not job_spec.HasField("ttlSecondsAfterFinished")

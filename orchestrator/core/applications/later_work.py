@@ -1,0 +1,132 @@
+"""Jobs that finish, CronJobs that run and PVs that are created after the plan, or that a saved plan has deferred.
+
+Each master records them just before its member stops (`templates/host/down/replaced.sh`). They are the live objects of
+a second forecast, whose writes are made before the controllers start.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from orchestrator.core.applications.cron_jobs import cron_job_harms
+from orchestrator.core.applications.forecast import ApplicationForecast
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.jobs import job_harms
+from orchestrator.core.applications.pod_groups import PodGroups, Workload
+from orchestrator.core.applications.scope import CopyScope
+from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
+from orchestrator.core.applications.writes import edits_encrypted_value
+from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.model.applications import ProtectiveWrite, RestoredObjects
+from orchestrator.core.model.parking import Parking
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.text import join_names
+from orchestrator.frozen import Frozen
+from orchestrator.kubernetes.outline_store import OutlineStore
+
+
+class LaterWork(Frozen):
+    """The writes that the run has made, and what it could not protect, in sentences."""
+
+    writes: tuple[ProtectiveWrite, ...] = ()
+    gaps: tuple[str, ...] = ()
+
+
+def with_later_work(
+    parking: Parking, forecast: ApplicationForecast, scope: CopyScope, snapshot_revision: int
+) -> Parking:
+    """Say what the masters must record. Nothing changes without a quorum."""
+    restored = forecast.applications.restored
+    changes = {}
+    if restored and parking.had_quorum:
+        changes["volumes_since"] = parking.revision
+        if scope.protections and (restored.jobs or restored.cron_jobs):
+            changes["jobs_since"] = parking.revision
+    if forecast.deferred:
+        # The revisions of two histories cannot be compared.
+        is_after_restore = forecast.placement is not None and forecast.placement.is_after_restore
+        changes["volumes_since"] = 0 if is_after_restore else min(snapshot_revision, parking.revision)
+    return parking.model_copy(update=changes)
+
+
+def changed_work(
+    planned: RestoredObjects, recorded: OutlineStore, present_jobs: Collection[str]
+) -> dict[tuple[str, str], bytes | None]:
+    """Return the live value of each restored Job and CronJob that has changed, by its kind and name."""
+    changes: dict[tuple[str, str], bytes | None] = {}
+    for name in planned.jobs:
+        if name in recorded.names("Job") or name not in present_jobs:
+            changes["Job", name] = recorded.value("Job", name) or None
+    for name in planned.cron_jobs:
+        if name in recorded.names("CronJob"):
+            changes["CronJob", name] = recorded.value("CronJob", name)
+    return changes
+
+
+def later_job_writes(
+    plan: Plan, restored: OutlineStore, changes: Mapping[tuple[str, str], bytes | None], now_s: float
+) -> list[ProtectiveWrite]:
+    """``restored`` has the changed objects, the Jobs' pods, and the Jobs' CronJobs."""
+    assert plan.applications is not None
+    assert plan.applications.restored is not None
+    values = {restored.etcd_key(*place): value for place, value in changes.items()}
+    pods = PodGroups(ForecastInput(restored, now_s)).by_workload
+    for (kind, name), value in changes.items():
+        if value is None:  # the garbage collector has deleted its pods
+            values |= {restored.etcd_key("Pod", pod): None for pod in pods[Workload(kind, name)].stored}
+    is_after_restore = plan.placement is not None and plan.placement.is_after_restore
+    forecast_input = ForecastInput(
+        restored,
+        now_s,
+        restored.with_changes(values),
+        restores_volumes=plan.inventory.policies.volumes not in (None, Volumes.NONE),
+        may_be_restored=is_after_restore,
+    )
+    writers = plan.applications.restored.secret_writers
+    harms = [*job_harms(forecast_input, PodGroups(forecast_input), writers), *cron_job_harms(forecast_input, writers)]
+    if is_after_restore:
+        # A Job that the earlier restore's snapshot lacked was already missing when the plan examined it.
+        missing = {f"Job {name}" for (_, name), value in changes.items() if value is None}
+        harms = [harm for harm in harms if harm.subject not in missing]
+    writable = [harm for harm in harms if not edits_encrypted_value(harm.writes, restored, None)]
+    return [write for harm in writable for write in harm.writes]
+
+
+def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
+    """Keep the PVs that the restored data lacks. Any other one is only reported: a controller could bind it first."""
+    writes = []
+    gaps = []
+    for name, volume in recorded.items(VOLUME):
+        pvc = pvc_name(volume)
+        if name in restored.names(VOLUME):
+            stored = restored.get(VOLUME, name)
+            if pvc and stored and not pvc_name(stored):
+                gaps.append(f"PV {name} was bound to PVC {pvc} after the plan, and is now available with its data")
+        elif volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(plan):
+            write = keep_volume(name, volume, is_released=volume.status.phase in ("Released", "Failed"))
+            if write and edits_encrypted_value([write], restored, recorded):
+                gaps.append(f"PV {name} of PVC {pvc} was not kept, because it is encrypted at rest")
+            elif write:
+                writes.append(write)
+    gaps += _unreadable_volumes(recorded)
+    return LaterWork(writes=tuple(writes), gaps=tuple(gaps))
+
+
+def _oldest_newer_volume_s(plan: Plan) -> float:
+    """Exclude the PVs that were deleted before this snapshot, and that an earlier restore has recreated."""
+    if plan.placement and plan.placement.is_after_restore and plan.cost and plan.cost.snapshot_clock_utc:
+        return to_unix_time(plan.cost.snapshot_clock_utc)
+    return 0
+
+
+def _unreadable_volumes(recorded: OutlineStore) -> Iterator[str]:
+    for name in sorted(recorded.unreadable.get(VOLUME, ())):
+        yield f"PV {name} has changed after the plan, and cannot be read"
+
+
+def describe_unknown_work(plan: Plan, reason: str) -> str:
+    what = "a Job that finished after the plan may run again, and a PV that was created then may be missing"
+    if plan.protection and plan.protection.deferred:
+        what += f", like {join_names([write.name for write in plan.protection.deferred])}"
+    return f"{what}: {reason}"

@@ -1,0 +1,67 @@
+"""The CronJobs that may renew a token or a password in a Secret. The restore reverts that, so they must run again.
+
+A role counts only if it names Secrets. One for all resources, such as `cluster-admin`, says nothing about the Job.
+
+Source: kubernetes/kubernetes pkg/registry/rbac/validation/rule.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
+
+_WRITING_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection", "*"))
+_CORE_GROUPS = frozenset(("", "*"))
+
+
+class _Subject(NamedTuple):
+    """A user or a group. A ServiceAccount is a user with a special name."""
+
+    kind: str
+    name: str
+
+
+def secret_writers(snapshot: OutlineStore) -> set[str]:
+    if not snapshot.names("CronJob"):
+        return set()
+    allowed = set(_subjects_that_write_secrets(snapshot))
+    writers = set()
+    for name in snapshot.names("CronJob"):
+        cron_job = snapshot.get("CronJob", name, "CronJobRuns")
+        if cron_job and not allowed.isdisjoint(_subjects_of(name.partition("/")[0], cron_job)):
+            writers.add(name)
+    return writers
+
+
+def _subjects_of(namespace: str, cron_job: Outline) -> list[_Subject]:
+    account = cron_job.spec.jobTemplate.spec.template.spec.serviceAccountName or "default"
+    return [_service_account(namespace, account), _Subject("Group", f"system:serviceaccounts:{namespace}")]
+
+
+def _service_account(namespace: str, name: str) -> _Subject:
+    return _Subject("User", f"system:serviceaccount:{namespace}:{name}")
+
+
+def _subjects_that_write_secrets(snapshot: OutlineStore) -> Iterator[_Subject]:
+    for kind in ("RoleBinding", "ClusterRoleBinding"):
+        for name, binding in snapshot.items(kind):
+            namespace = name.rpartition("/")[0]
+            if binding.roleRef.kind == "Role":
+                role = snapshot.get("Role", f"{namespace}/{binding.roleRef.name}")
+            else:
+                role = snapshot.get("ClusterRole", binding.roleRef.name)
+            if role is None or not any(map(_writes_secrets, role.rules)):
+                continue
+            for subject in binding.subjects:
+                if subject.kind == "ServiceAccount":
+                    yield _service_account(subject.namespace or namespace, subject.name)
+                else:
+                    yield _Subject(subject.kind, subject.name)
+
+
+def _writes_secrets(rule: Outline) -> bool:
+    names_secrets = "secrets" in rule.resources and not _CORE_GROUPS.isdisjoint(rule.apiGroups)
+    return names_secrets and not _WRITING_VERBS.isdisjoint(rule.verbs)
