@@ -36,7 +36,7 @@ Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
   make dist            dist/: wheel, source, pex, manual pages, completions, SHA256SUMS
   make release         the same, if every stage of e2e-full has passed on this code
-  make record-release  record new options, keys and host scripts, which later releases must keep
+  make record-release  record new host scripts, which later releases must recognize
   make constraints     pin the newest Python packages for the tests
   make kubernetes-schema  regenerate the table of built-in kinds from Kubernetes' Go modules
 endef

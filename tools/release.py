@@ -1,10 +1,12 @@
-"""`make record-release`: record this build's public interface and the hashes of its host scripts.
+"""Record what later releases must honour: the hashes of the host scripts, and the last release's public surface.
 
-Both lists only grow. `make check` fails if a recorded line has disappeared, or if something is not recorded yet.
+`make record-release` adds this build's scripts to a list that only grows. With `--surface`, this build's surface
+replaces the earlier record. `make check` fails if a line of that record is gone, and no upgrade note names it.
 """
 
 from __future__ import annotations
 
+import argparse
 import hashlib
 import re
 from collections.abc import Iterable, Iterator
@@ -28,6 +30,7 @@ from orchestrator.core.scripts import RELEASED_DIR, Scripts
 
 ROOT = Path(__file__).parents[1]
 RELEASES = ROOT / "tests/releases"
+CHANGELOG = ROOT / "CHANGELOG.md"
 _WRITTEN_BY_USERS = ("inventory", "fleet-file")
 
 
@@ -118,18 +121,82 @@ def recorded(paths: Iterable[Path]) -> set[str]:
     return {line for path in paths for line in path.read_text().splitlines()}
 
 
-def _append(path: Path, lines: set[str]) -> None:
-    path.parent.mkdir(exist_ok=True)
+def last_release(changelog: str) -> str:
+    """Return the version before the one that the changelog begins with."""
+    return str(re.findall(r"^## (.+)$", changelog, re.MULTILINE)[1])
+
+
+def released_surface() -> set[str]:
+    return recorded([RELEASES / last_release(CHANGELOG.read_text()) / "surface.txt"])
+
+
+def upgrade_notes(changelog: str) -> str:
+    """Return the upgrade notes of the version that the changelog begins with."""
+    newest_entry = changelog.split("\n## ")[1]
+    return newest_entry.partition("\n### Upgrade notes\n")[2].partition("\n### ")[0]
+
+
+def announced_removals(released: set[str], offered: set[str], notes: str) -> set[str]:
+    """Return the released lines that are gone, and that the notes name.
+
+    A name counts in backticks, and an exit code also without them. A command or a key that is gone altogether takes
+    its options or its nested keys with it, so its own name is enough.
+    """
+    code = " ".join(re.findall(r"`([^`]+)`", notes))
+    names = {*re.findall(r"[\w-]+", code), *code.split(), *re.findall(r"\b\d+\b", notes)}
+    remaining = {subject for subject, _ in map(_subject_and_name, offered)}
+    named = set()
+    for line in released - offered:
+        _, name = _subject_and_name(line)
+        if name in names:
+            named.add(line)
+    gone = {subject for subject, _ in map(_subject_and_name, named)} - remaining
+    parents = tuple(subject + separator for subject in gone for separator in (" ", ".", "["))
+    return named | {line for line in released - offered if _subject_and_name(line)[0].startswith(parents)}
+
+
+def _subject_and_name(line: str) -> tuple[str, str]:
+    """Return what a line of the surface is about, and the word by which users know that."""
+    kind, *words = line.removesuffix(" optional").removesuffix(" VALUE").split()
+    if kind in ("command", "option"):
+        return " ".join(words), words[-1]
+    if kind == "argument":
+        return " ".join(words), words[-2]  # it has only a position, so its command stands for it
+    if kind not in ("key", "json"):
+        return f"{kind} {words[0]}", words[0]
+    schema, path, value_type = words
+    if value_type.startswith("="):
+        return f"{kind} {schema} {path} {value_type}", value_type.removeprefix("=")
+    return f"{kind} {schema} {path}", re.findall(r"[\w-]+", f"{schema}{path}")[-1]
+
+
+def _record_scripts() -> None:
+    directory = ROOT / "templates" / RELEASED_DIR
+    path = directory / f"{__version__}.sha256"
+    lines = script_hashes() - recorded(directory.iterdir())
     if lines:
         with path.open("a") as file:
             file.writelines(f"{line}\n" for line in sorted(lines))
     print(f"{path.relative_to(ROOT)}: {len(lines)} new lines")
 
 
+def _record_surface() -> None:
+    lines = sorted(surface())
+    for earlier in RELEASES.glob("*/surface.txt"):
+        earlier.unlink()
+    path = RELEASES / __version__ / "surface.txt"
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("".join(f"{line}\n" for line in lines))
+    print(f"{path.relative_to(ROOT)}: {len(lines)} lines")
+
+
 def main() -> None:
-    hashes = ROOT / "templates" / RELEASED_DIR
-    _append(RELEASES / __version__ / "surface.txt", surface() - recorded(RELEASES.glob("*/surface.txt")))
-    _append(hashes / f"{__version__}.sha256", script_hashes() - recorded(hashes.iterdir()))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--surface", action="store_true", help="record the surface of this build, which is released")
+    if parser.parse_args().surface:
+        _record_surface()
+    else:
+        _record_scripts()
 
 
 if __name__ == "__main__":

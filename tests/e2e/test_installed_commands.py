@@ -12,10 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from tools.release import RELEASES, ROOT, recorded, schema_lines
+from tools.release import CHANGELOG, ROOT, announced_removals, released_surface, schema_lines, surface, upgrade_notes
 
 PROGRAM = Path(sys.executable).with_name("orchestrator")
-SURFACE = sorted(recorded(RELEASES.glob("*/surface.txt")))
+RELEASED = released_surface()
+SURFACE = sorted(RELEASED - announced_removals(RELEASED, surface(), upgrade_notes(CHANGELOG.read_text())))
 REFERENCE = (ROOT / "docs/reference/commands.md").read_text()
 
 

@@ -43,14 +43,48 @@ def changed(release, name, **keys):
     return json.dumps(json.loads(written_by(release, name)) | keys).encode()
 
 
-def test_public_surface_only_grows():
-    promised, offered = this_build.recorded(FOLDER.glob("*/surface.txt")), this_build.surface()
-    assert sorted(promised - offered) == [], "users' scripts depend on these"
-    assert sorted(offered - promised) == [], "run: make record-release"
+def test_upgrade_notes_name_whatever_the_last_release_had_and_this_one_lacks():
+    released = this_build.released_surface()
+    offered = this_build.surface()
+    notes = this_build.upgrade_notes(this_build.CHANGELOG.read_text())
+    unannounced = released - offered - this_build.announced_removals(released, offered, notes)
+    assert sorted(unannounced) == [], "users' scripts depend on these: keep them, or name them in an upgrade note"
+
+
+@pytest.mark.parametrize(
+    ("removed", "enough", "not_enough"),
+    [
+        (["option orchestrator plan --at VALUE", "option orchestrator plan --at VALUE optional"], "`--at`", "`plan`"),
+        (
+            ["command orchestrator join", "option orchestrator join -q", "argument orchestrator join 1"],
+            "`join`",
+            "`-q`",
+        ),
+        (["argument orchestrator plan 1 optional"], "`plan FILE`", "plan"),
+        (["json plan .cost object", "json plan .cost.rows[].name string"], "`.cost`", "`name`"),
+        (["json plan .run null|string", "json plan .run.id string"], "`run` and `id`", "`run`"),
+        (["key inventory .policies.volumes =pause"], "`volumes: pause`", "`policies.volumes`"),
+        (["check quorum"], "`quorum`", "`quorum-lost`"),
+        (["step api.wait"], "`api.wait`", "`api`"),
+        (["metric backup_age gauge"], "`backup_age`", "`gauge`"),
+        (["exit 20"], "exit code 20", "exit code 2"),
+    ],
+)
+def test_removal_needs_a_note_with_its_name(removed, enough, not_enough):
+    offered = {"command orchestrator plan", "json plan .run string", "key inventory .policies.volumes string"}
+    released = offered | set(removed)
+    assert this_build.announced_removals(released, offered, enough) == set(removed)
+    assert this_build.announced_removals(released, offered, not_enough) != set(removed)
+
+
+def test_only_the_newest_upgrade_notes_count():
+    changelog = "# Changelog\n\n## 2\n\n### Fixed\n\na\n\n### Upgrade notes\n\nb\n\n## 1\n\n### Upgrade notes\n\nc\n"
+    assert this_build.upgrade_notes(changelog).strip() == "b"
+    assert this_build.last_release(changelog) == "1"
 
 
 def test_changelog_begins_with_the_version_that_a_clone_installs():
-    assert (this_build.ROOT / "CHANGELOG.md").read_text().startswith(f"# Changelog\n\n## {__version__}\n")
+    assert this_build.CHANGELOG.read_text().startswith(f"# Changelog\n\n## {__version__}\n")
 
 
 def test_later_releases_will_recognise_these_scripts():
