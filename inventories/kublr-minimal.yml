@@ -3,13 +3,5 @@ format: 1
 cluster: prod-1
 distribution: kublr
 
-policies:
-  volumes: pause
-  workers:
-    restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
-
-masters:
-  hosts:
-    master-1: {address: 10.20.0.11}
-    master-2: {address: 10.20.0.12}
-    master-3: {address: 10.20.0.13}
+masters: [10.20.0.11, 10.20.0.12, 10.20.0.13]
+workers: [10.20.0.21, 10.20.0.22]

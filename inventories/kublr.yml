@@ -15,7 +15,7 @@ distribution: kublr
 
 policies:
   # A restore of etcd does not change persistent volumes. `none` leaves them as they are. `pause` waits for you while
-  # all masters are down, so that you can restore the volumes. A restore requires this key; `init` writes `none`.
+  # all masters are down, so that you can restore the volumes. The default is `none`.
   # Alternatively, specify a hook, which is a program that restores the volumes:
   #   volumes:
   #     hook: [/opt/storage/put-back, --all]  # runs without a shell; shown in the plan, so include no secrets
@@ -32,7 +32,7 @@ policies:
   # The run restarts the workers after the restore, because they still cache state from the old etcd.
   workers:
     batch: 1               # the number of workers to restart at once, or a percentage such as 25%
-    restart: services      # restarts kubelet; also: if-needed, pods, none, and reboot (the default; without a drain)
+    restart: services      # restarts kubelet; also: if-needed, pods, none, and reboot (without a drain)
     max_failures: 0        # after more failures than this, no new batch starts
     ready_timeout_s: 600   # how long a worker may take until its Node is Ready
   # Pods that are not in the snapshot are terminated, each with its grace period.
@@ -41,7 +41,7 @@ policies:
     ready_timeout_s: 120     # how long the next batch of workers waits for the pods of the previous batch
     park: true               # a restored pod stays Pending until its replacement pod terminates; with false, the
                              # snapshot's objects are not edited, and replacement pods stop during the outage
-    stop_for_volumes: false  # true stops every pod with a persistent volume before the volumes are restored
+    stop_for_volumes: true   # stops every pod with a persistent volume before the volumes are restored
   # A restore raises the revision, so that every watching client relists. `auto` raises it by 1000000000, or past an
   # earlier bump. You can also set a number, or `off`.
   bump_revision: auto

@@ -13,17 +13,17 @@ policies:
   # all masters are down, so that you can restore the volumes.
   volumes: none
   workers:
-{% if it.distribution == "kublr" %}
+{% if restart == "services" %}
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
 {% else %}
     restart: if-needed   # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
 {% endif %}
-{% if it.workers|length >= 20 %}
+{% if batch != 1 %}
     # Pods keep running through a restore. A rollback restarts them too, so a batch must be a share that you can spare.
-    batch: 10%   # with `reboot`, choose less
+    batch: {{ batch }}   # with `reboot`, choose less
 {% endif %}
-{% if it.workers|length >= 50 %}
-    max_failures: {{ it.workers|length // 50 }}   # a few dead workers do not halt the others' restart
+{% if max_failures %}
+    max_failures: {{ max_failures }}   # a few dead workers do not halt the others' restart
 {% endif %}
 {% if it.login.user or it.login.port or it.key %}
 

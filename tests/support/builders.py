@@ -54,7 +54,7 @@ def inventory(
     masters: int = 3,
     workers: int = 2,
     *,
-    volumes: Volumes | VolumesHook | None = Volumes.NONE,
+    volumes: Volumes | VolumesHook = Volumes.NONE,
     restart: Restart = Restart.REBOOT,
     batch: int | str = 1,
 ) -> Inventory:

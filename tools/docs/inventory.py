@@ -112,6 +112,8 @@ def _join_with_or(words: list[str]) -> str:
 def _default(model: dict[str, Any], key: str, value: dict[str, Any]) -> str:
     if key in model.get("required", []):
         return "required"
+    if "Default: " in value.get("description", ""):  # it depends on other settings
+        return ""
     default = value.get("default")
     return "" if default in (None, []) else f"`{default if isinstance(default, str) else json.dumps(default)}`"
 

@@ -22,6 +22,7 @@ from orchestrator.core.inventory.ansible import draft_from_ansible
 from orchestrator.core.inventory.ansible_groups import read_groups
 from orchestrator.core.inventory.ansible_roles import GroupChoice, UnknownMastersError
 from orchestrator.core.inventory.declared import Policies
+from orchestrator.core.inventory.defaults import complete_policies
 from orchestrator.core.inventory.draft import Draft, DraftHost, render_draft
 from orchestrator.core.inventory.file_kinds import HostFileKind
 from orchestrator.core.inventory.inventory import Inventory
@@ -53,8 +54,9 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
         )
     for warning in draft.left_out:
         note(f"ignored in {path}: {warning}")
-    # Drop the draft's policies, because only the operator can decide what a restore does with volumes.
-    return load_draft(draft, str(path)).model_copy(update={"policies": Policies()})
+    # The operator has not chosen the draft's policies, so they must not count as set.
+    policies = complete_policies(Policies(), draft.distribution)
+    return load_draft(draft, str(path)).model_copy(update={"policies": policies})
 
 
 def offer_groups(path: Path, error: UnknownMastersError, init_options: Sequence[str]) -> UsageError:

@@ -14,6 +14,7 @@ from orchestrator.core.inventory.inventory import Inventory, Role
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.worker_policy import with_defaults_of
 from orchestrator.core.plans.workers import merge_workers, replan_workers, workers_differ
 from orchestrator.core.runs.workers import unknown_workers
 from orchestrator.engine.observe import Observation
@@ -37,7 +38,8 @@ async def with_current_workers(cluster: Cluster, plan: Plan) -> Plan:
 def _merged_inventory(cluster: Cluster, plan: Plan, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
     nodes = dict.fromkeys(plan.snapshot.nodes if plan.snapshot else (), "")
     current = complete_from_plan(cluster.inventory, plan.inventory, facts_by_host)
-    return merge_workers(plan, complete_inventory(current, facts_by_host, nodes))
+    current = complete_inventory(current, facts_by_host, nodes)
+    return merge_workers(plan, with_defaults_of(plan, current, cluster.distro))
 
 
 async def _replan(cluster: Cluster, plan: Plan, merged: Inventory, worker_facts: Mapping[str, HostFacts]) -> Plan:

@@ -17,6 +17,7 @@ from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings
+from orchestrator.core.checks.bump import lowers_revision
 from orchestrator.core.checks.cluster import (
     check_active_members,
     check_left_out_masters,
@@ -38,6 +39,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
 from orchestrator.core.model.plan import Plan, StrategyName, ToolFile
+from orchestrator.core.plans.worker_policy import with_worker_defaults
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.engine.observe import Observation
@@ -86,6 +88,10 @@ async def run_preflight(
     presumed_lost = [name for name in left_out if name in cluster.connections.silent]
     cluster.presumed_lost |= frozenset(presumed_lost)
     cluster.inventory = complete_inventory(cluster.inventory, observation.facts_by_host, nodes or {})
+    is_lowered = lowers_revision(cluster.inventory, observation.facts_by_host, method)
+    cluster.inventory = with_worker_defaults(
+        cluster.inventory, cluster.distro, observation.facts_by_host, lowers_revision=is_lowered
+    )
     is_own = snapshot is not None and await _is_of_this_cluster(cluster, observation, snapshot, backup_metadata)
     findings = check_all(cluster.inventory, snapshot, observation.facts_by_host, overrides, method, is_own=is_own)
     findings += (*strangers, *map(presumed_lost_finding, presumed_lost))
@@ -103,7 +109,7 @@ async def run_preflight(
     findings = sort_findings(
         (*findings, *unreachable_host_findings(cluster.inventory, observation.reasons, observation.timed_out))
     )
-    if Check.VOLUMES_POLICY not in overrides:  # commands that restore nothing override this check, and run no hook
+    if not method.restores_nothing:
         findings += tuple(apply_overrides(finding, overrides) for finding in await _check_hook_executables(cluster))
     return PreflightResult(findings, observation, snapshot)
 

@@ -25,6 +25,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import MasterFacts, Plan
 from orchestrator.core.model.rebuild import after_move
 from orchestrator.core.plans.summary import binding_facts
+from orchestrator.core.plans.worker_policy import with_defaults_of
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.settings.old_manifests import manifests_sha256
@@ -124,7 +125,8 @@ async def _changed_manifests(cluster: Cluster, plan: Plan) -> list[str]:
 def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterFacts, ...]) -> list[str]:
     changes = []
     ignored = {host.name for host in cluster.inventory.passed_over}
-    if _comparable_inventory(plan.inventory, ignored) != _comparable_inventory(cluster.inventory, ignored):
+    inventory = with_defaults_of(plan, cluster.inventory, cluster.distro)
+    if _comparable_inventory(plan.inventory, ignored) != _comparable_inventory(inventory, ignored):
         changes.append("the inventory changed")
     for name, key in plan.host_keys.items():
         if name in cluster.remotes and cluster.fingerprint(name) != key:

@@ -80,7 +80,7 @@ def with_restart_policy(cluster: Cluster, policy: str) -> Cluster:
 
 async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()) -> Plan:
     """Build a plan that only restarts the workers. Raises RefusedError if their pods might not start again."""
-    overrides |= {Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.STATE_IN_MEMORY}  # no master stops
+    overrides |= {Check.QUORUM_HEALTHY, Check.STATE_IN_MEMORY}  # no master stops
     preflight = await checking.run_preflight(cluster, None, overrides, checking.method_without_tool(cluster))
     refusals.refuse_locked(preflight.observation)
     refusals.refuse_blocked(preflight.findings)

@@ -56,6 +56,13 @@ def bump_amount(
     return AUTO_REVISIONS * (1 + (ahead + AUTO_REVISIONS // 2) // AUTO_REVISIONS)
 
 
+def lowers_revision(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:
+    """Return whether the command restores a snapshot without a bump."""
+    if method.restores_nothing:
+        return False
+    return inventory.policies.bump_revision == "off" or bool(_obstacles(inventory, facts_by_host, method))
+
+
 def tools_can_bump(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> bool:
     """Return whether a bump can be left to the restore tools. If not, it must be in the copy of the snapshot."""
     return method.strategy == "manual" and not _tools_without_bump(inventory, facts_by_host, method)
@@ -95,13 +102,14 @@ def check_bump(
 ) -> Iterator[Finding]:
     """Report what prevents a restore from raising the revision past the live one, unless the policy is `off`."""
     policy = inventory.policies.bump_revision
-    if policy == "off" or _restores_nothing(method):
+    if policy == "off" or method.restores_nothing:
         return
     for name, program in _obstacles(inventory, facts_by_host, method).items():
         what = f"{program} is too old for a revision bump"
         if policy == "auto":
             text = f"{what}, so the revision will not be raised: running clients may miss changes until they restart"
-            yield warn(Check.NO_BUMP, name, text, _RESTART_REMEDY)
+            remedy = "" if inventory.policies.workers.restart.stops_pods else _RESTART_REMEDY
+            yield warn(Check.NO_BUMP, name, text, remedy)
         else:
             yield block(Check.NO_BUMP, name, f"{what}, but the policy bump_revision requires one", "set it to auto")
     newest = newest_seen_revision(facts_by_host)
@@ -119,8 +127,7 @@ def check_stale_watches(
     This happens if the revision is not bumped and the restart policy leaves those containers running.
     """
     restart = inventory.policies.workers.restart
-    is_bumped = inventory.policies.bump_revision != "off" and not _obstacles(inventory, facts_by_host, method)
-    if _restores_nothing(method) or is_bumped or restart in (Restart.PODS, Restart.REBOOT):
+    if not lowers_revision(inventory, facts_by_host, method) or restart.stops_pods:
         return
     if restart is Restart.NONE:
         affected = inventory.workers
@@ -138,10 +145,6 @@ def check_stale_watches(
             "operators there will keep stale watches and miss changes, without an error"
         )
         yield warn(Check.BLIND_PODS, "", text, _RESTART_REMEDY)
-
-
-def _restores_nothing(method: RestoreMethod) -> bool:
-    return method.brings_tool and method.tool is None
 
 
 def _obstacles(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], method: RestoreMethod) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses."""
+"""Checks of the cluster as a whole: its Nodes, its lost masters and its peer addresses."""
 
 from __future__ import annotations
 
@@ -20,17 +20,6 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import agree, join_names, pluralize, shell_line
-
-
-def check_policies(inventory: Inventory) -> Iterator[Finding]:
-    """Block if the inventory lacks a policy that only the operator can choose."""
-    if inventory.policies.volumes is None:
-        yield block(
-            Check.VOLUMES_POLICY,
-            "",
-            "`policies.volumes` is not set: an etcd snapshot does not contain persistent volumes",
-            "set `policies.volumes` in the inventory: pause (restore them while the run waits), none, or a hook",
-        )
 
 
 def check_unlisted_nodes(

@@ -36,6 +36,10 @@ class RestoreMethod:
     takes_over: str = ""
     joining: str = ""
 
+    @property
+    def restores_nothing(self) -> bool:
+        return self.brings_tool and self.tool is None
+
 
 AIDED_METHOD = RestoreMethod()
 """The default options: the distribution's agent restores the data."""

@@ -11,7 +11,6 @@ from orchestrator.core.checks.cluster import (
     check_enough_masters,
     check_left_out_masters,
     check_peer_addresses,
-    check_policies,
 )
 from orchestrator.core.checks.encryption import check_equal_keys
 from orchestrator.core.checks.etcd import check_etcd_settings, check_verification_possible
@@ -58,7 +57,6 @@ def check_all(
     ``is_own`` says that the snapshot is confirmed to come from this cluster.
     """
     findings = (
-        *check_policies(inventory),
         *_check_each_host(inventory, snapshot, facts_by_host, method),
         *_check_cluster(inventory, snapshot, facts_by_host, is_own=is_own),
     )

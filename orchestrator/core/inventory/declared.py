@@ -84,6 +84,10 @@ class Restart(StrEnum):
     def is_kubelet_only(self) -> bool:
         return self in (Restart.SERVICES, Restart.IF_NEEDED)
 
+    @property
+    def stops_pods(self) -> bool:
+        return self in (Restart.PODS, Restart.REBOOT)
+
 
 class Units(Frozen):
     """Names of the systemd units."""
@@ -177,14 +181,22 @@ class Group(Frozen):
 class WorkerPolicy(Frozen):
     """How the workers are restarted after the restore."""
 
-    batch: Batch = Field(1, description="Number of workers restarted at the same time, or a percentage such as 25%.")
+    batch: Batch = Field(
+        1,
+        description="Number of workers restarted at the same time, or a percentage such as 25%. "
+        "Default: 1, or 10% from 20 workers if their pods keep running.",
+    )
     restart: Restart = Field(
-        Restart.REBOOT,
+        Restart.IF_NEEDED,
         description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), "
-        "if-needed (the kubelet, unless it already sees the restored data), or none.",
+        "if-needed (the kubelet, unless it already sees the restored data), or none. "
+        "Default: if-needed, or services with kublr, or pods without a revision bump.",
     )
     max_failures: WholeNumber = Field(
-        0, ge=0, description="Number of failed workers to tolerate. If more fail, no further batch starts."
+        0,
+        ge=0,
+        description="Number of failed workers to tolerate. If more fail, no further batch starts. "
+        "Default: 0, or 1 per 50 workers if their pods keep running.",
     )
     ready_timeout_s: Seconds = Field(600, description="Seconds that a worker may take to become Ready again.")
 
@@ -211,7 +223,9 @@ class PodPolicy(Frozen):
         "attachments and database primaries, unless you pass `--protect`. The revision bump is not affected.",
     )
     stop_for_volumes: Boolean = Field(
-        False, description="Whether every pod with a persistent volume stops before the volumes are restored."
+        False,
+        description="Whether every pod with a persistent volume stops before the volumes are restored. "
+        "Default: true with a pause or a hook.",
     )
 
 
@@ -238,18 +252,19 @@ def _volumes_kind(value: object) -> str:
     return "[hook]" if isinstance(value, Mapping | VolumesHook) else "[word]"
 
 
+def _none_if_empty(value: object) -> object:
+    """The stored plans of earlier releases have null if the inventory lacked the key."""
+    return Volumes.NONE if value is None else value
+
+
 class Policies(Frozen):
     """Decisions that the operator makes in advance."""
 
-    volumes: (
-        Annotated[
-            Annotated[Volumes, Tag("[word]")] | Annotated[VolumesHook, Tag("[hook]")], Discriminator(_volumes_kind)
-        ]
-        | None
-    ) = Field(
-        None,
-        description="What to do with persistent volumes: pause, none, or a hook. Required for a restore.",
-    )
+    volumes: Annotated[
+        Annotated[Volumes, Tag("[word]")] | Annotated[VolumesHook, Tag("[hook]")],
+        Discriminator(_volumes_kind),
+        BeforeValidator(_none_if_empty),
+    ] = Field(Volumes.NONE, description="What to do with persistent volumes: pause, none, or a hook.")
     stop_timeout: Seconds = Field(
         3, description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL."
     )

@@ -258,12 +258,12 @@ def _describe_value_error(detail: ErrorDetails, path: Path, value_schema: Mappin
 
 
 def _describe_empty_value(path: Path, value_schema: Mapping[str, Any]) -> str:
-    """Say what deleting the line would choose, because a default can be drastic, such as a reboot."""
+    """Say what deleting the line would choose."""
     advice = "is empty; set a value, or delete the line"
     default = _describe_default(value_schema)
     if path[:1] == ("policies",) and "properties" in value_schema:
         defaults = {key: _describe_default(child) for key, child in value_schema["properties"].items()}
-        default = ", ".join(f"{key}: {text}" for key, text in defaults.items())
+        default = "; ".join(f"{key}: {text}" for key, text in defaults.items())
     if default is None:
         return advice
     if "settings" in path or "hosts" in path:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
+from orchestrator.core.inventory.defaults import default_batch, default_max_failures, default_restart
 from orchestrator.core.inventory.values import Login
 
 _INVALID_NAME_CHARACTERS = re.compile(r"[^A-Za-z0-9._-]+")
@@ -181,7 +182,12 @@ def render_draft(draft: Draft, templates: Mapping[str, str]) -> str:
         "flow": _flow_mapping,
         "comment": _escape_comment,
     }
-    return environment.get_template(TEMPLATE).render(it=draft) + "\n"
+    policy = {
+        "restart": default_restart(draft.distribution),
+        "batch": default_batch(len(draft.workers)),
+        "max_failures": default_max_failures(len(draft.workers)),
+    }
+    return environment.get_template(TEMPLATE).render(it=draft, **policy) + "\n"
 
 
 def _flow_mapping(host: DraftHost) -> str:

@@ -10,7 +10,8 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Any, Literal, Self
 
-from orchestrator.core.inventory.declared import Policies, Restart, Settings
+from orchestrator.core.inventory.declared import Policies, Restart, Settings, WorkerPolicy
+from orchestrator.core.inventory.defaults import one_at_a_time
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.core.inventory.values import (
     Address,
@@ -178,6 +179,9 @@ class Inventory(Frozen):
     def with_restart(self, restart: Restart) -> Self:
         """Return a copy whose policy for restarting the workers is ``restart``."""
         workers = self.policies.workers.model_copy(update={"restart": restart})
+        return self.with_worker_policy(workers if restart.is_kubelet_only else one_at_a_time(workers))
+
+    def with_worker_policy(self, workers: WorkerPolicy) -> Self:
         return self.model_copy(update={"policies": self.policies.model_copy(update={"workers": workers})})
 
     @property

@@ -13,6 +13,7 @@ from typing import Protocol
 from pydantic import ValidationError
 
 from orchestrator.core.inventory.declared import InventoryDocument, Units
+from orchestrator.core.inventory.defaults import complete_policies
 from orchestrator.core.inventory.document import (
     Fault,
     MarkedDocument,
@@ -104,7 +105,7 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
         format=declared.format,
         cluster=declared.cluster,
         distribution=declared.distribution,
-        policies=declared.policies,
+        policies=complete_policies(declared.policies, declared.distribution),
         hosts=tuple(_resolve_host(entry, distros[declared.distribution].default_units) for entry in entries),
     )
 

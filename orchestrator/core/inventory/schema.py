@@ -51,6 +51,7 @@ def inventory_schema(distributions: Iterable[str]) -> dict[str, Any]:
     for key in ("defaults", "policies"):
         _add_alternatives(root_properties, key, {"type": "null"})
     _add_alternatives(models["Policies"]["properties"], "bump_revision", {"enum": [False, *FALSE_WORDS]})
+    _add_alternatives(models["Policies"]["properties"], "volumes", {"type": "null"})
     return schema
 
 

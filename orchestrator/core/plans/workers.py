@@ -336,11 +336,8 @@ def merge_workers(plan: Plan, current: Inventory) -> Inventory:
     listed = {host.name: host for host in current_workers if host.name not in taken}
     dropped = [host for host in planned.workers if host.name not in listed] + list(planned.skipped)
     workers = listed | {host.name: host.model_copy(update={"role": Role.SKIPPED}) for host in dropped}
-    policy = current.policies.workers
-    if plan.kind is PlanKind.WORKERS:  # `restart-workers --restart` may have overridden the inventory
-        policy = policy.model_copy(update={"restart": planned.policies.workers.restart})
-    policies = planned.policies.model_copy(update={"workers": policy})
-    return planned.model_copy(update={"hosts": (*others, *workers.values()), "policies": policies})
+    merged = planned.model_copy(update={"hosts": (*others, *workers.values())})
+    return merged.with_worker_policy(current.policies.workers)
 
 
 def workers_differ(planned: Inventory, merged: Inventory) -> bool:

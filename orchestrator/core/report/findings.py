@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.text import MAX_LISTED, join_names, pluralize, printable
 
@@ -29,7 +30,7 @@ def group_findings(
     ``overflow_hint``. Findings that block the command are never omitted, because each one must be fixed.
     """
     identical: dict[Finding, list[Finding]] = {}
-    for finding in findings:
+    for finding in _without_repeats(tuple(findings)):
         identical.setdefault(finding.model_copy(update={"host": ""}), []).append(finding)
     by_check: dict[tuple[str, str], list[list[Finding]]] = {}
     for group in identical.values():
@@ -44,6 +45,13 @@ def group_findings(
         if omitted := [finding for group in groups[len(shown) :] for finding in group]:
             summary = f"the same on {join_names([finding.host for finding in omitted])}; {overflow_hint}"
             yield f"{len(omitted):,} more", omitted[0].model_copy(update={"what": summary})
+
+
+def _without_repeats(findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Say once that etcd is down: the finding of a lost quorum names the members that still respond."""
+    if any(finding.name == Check.QUORUM_LOST for finding in findings):
+        return [finding for finding in findings if finding.name != Check.MEMBER_DOWN]
+    return findings
 
 
 def format_remedy(finding: Finding) -> str:

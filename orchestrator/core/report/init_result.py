@@ -6,6 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
+from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.defaults import default_restart
 from orchestrator.core.inventory.draft import Draft
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import group_reasons, join_names
@@ -49,7 +51,7 @@ class InitResult(Summary, Suggesting):
             "chose",
             "`volumes: none`: a restore leaves persistent volumes as they are; `pause` lets you restore them",
         )
-        if draft.distribution == "kublr":
+        if default_restart(draft.distribution) is Restart.SERVICES:
             yield "chose", "`restart: services`: a restore restarts kubelet on every worker"
         else:
             yield (

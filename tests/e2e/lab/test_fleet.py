@@ -47,8 +47,8 @@ def test_live_cluster_is_checked_and_backed_up(
 
 
 def test_check_describes_a_blocker(laptop: Laptop, inventory: Callable[..., Path], tmp_path: Path) -> None:
-    blocked = inventory(lambda document: document["policies"].pop("volumes"))
+    blocked = inventory(lambda document: document["policies"].update(volumes={"hook": ["/opt/absent"], "on": "laptop"}))
     fleet = tmp_path / "fleet.yml"
     fleet.write_text(f"format: 1\nclusters: [{{inventories: [{blocked.name}]}}]\n")
     ended = laptop.run("fleet", "check", fleet, "--json")
-    assert ended.code and "`policies.volumes` is not set" in ended.out, ended
+    assert ended.code and "is not an executable program" in ended.out, ended

@@ -20,10 +20,8 @@ from orchestrator.core.model.finding import Finding, apply_overrides, block, war
 from orchestrator.core.text import format_size, pluralize, printable
 from orchestrator.etcd.legacy import has_learners
 
-RESTORE_ONLY_CHECKS = frozenset(
-    (Check.QUORUM_HEALTHY, Check.VOLUMES_POLICY, Check.LEFT_OUT, Check.UNKNOWN_MEMBER, Check.SPLIT_CLUSTER)
-)
-"""The checks that apply only to a restore. A join needs a healthy quorum and does not touch persistent volumes."""
+RESTORE_ONLY_CHECKS = frozenset((Check.QUORUM_HEALTHY, Check.LEFT_OUT, Check.UNKNOWN_MEMBER, Check.SPLIT_CLUSTER))
+"""The checks that apply only to a restore. A join needs a healthy quorum."""
 ETCD_BINARY_BYTES = 64 << 20
 """Disk space to reserve for the etcd binary, whose size is 24 MB in version 3.5.1."""
 

@@ -481,12 +481,6 @@ def test_different_trust_files_block(file: str, name: str) -> None:
     assert finding.what.endswith("master-1, master-3 | master-2")
 
 
-def test_missing_volumes_policy_blocks() -> None:
-    cluster = inventory(volumes=None)
-    (finding,) = findings(None, cluster)
-    assert (finding.name, finding.severity, finding.can_override) == ("volumes-policy", Severity.BLOCK, False)
-
-
 def test_partial_initial_cluster_is_accepted_if_it_lists_the_member() -> None:
     """With kubeadm, each manifest lists its own member and the members that joined before it."""
     facts = masters()
@@ -606,11 +600,10 @@ def test_findings_are_sorted_with_blockers_first() -> None:
     facts = changed(clock_offset_s=2.0, free_inodes=1) | {
         "master-2": altered(masters()["master-2"], data_entries=("command",))
     }
-    results = findings(facts, inventory(volumes=None))
+    results = findings(facts)
     assert [(finding.severity, finding.name, finding.host) for finding in results] == [
         (Severity.BLOCK, "armed", "master-2"),
         (Severity.BLOCK, "disk", "master-1"),
-        (Severity.BLOCK, "volumes-policy", ""),
         (Severity.WARN, "clock", "master-1"),
     ]
 

@@ -9,7 +9,7 @@ from orchestrator.core.checks.quorum import check_quorum
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, apply_overrides, block
-from orchestrator.core.report.findings import findings_footer
+from orchestrator.core.report.findings import findings_footer, group_findings
 from tests.support.builders import altered, inventory, masters, membership
 
 WRITTEN_S = 1_766_052_131  # 2025-12-18 10:02:11 UTC
@@ -65,6 +65,15 @@ def test_two_of_three_members_down_lose_quorum() -> None:
 def test_all_members_down_lose_quorum() -> None:
     findings = findings_by_subject(with_down("master-1", "master-2", "master-3"))
     assert findings["quorum-lost"].what == "no etcd member responds"
+
+
+def test_screen_says_once_that_etcd_is_down() -> None:
+    def shown(*down: str) -> list[str]:
+        return [finding.name for _, finding in group_findings(findings_by_subject(with_down(*down)).values())]
+
+    assert shown("master-1", "master-2", "master-3") == ["quorum-lost"]
+    assert shown("master-1", "master-2") == ["quorum-lost"]
+    assert "member-down" in shown("master-1")
 
 
 def test_member_without_data_is_reported() -> None:

@@ -36,7 +36,7 @@ def test_harmful_blocker_is_repaired_although_everything_responds(name):
 @pytest.mark.parametrize(
     "findings",
     [
-        [blocker("volumes-policy", "")],
+        [blocker("volumes-hook", "")],
         [blocker("etcd-servers")],
         [blocker("clock", "worker-1")],
         [blocker("clock", host) for host in masters()],

@@ -68,9 +68,8 @@ def test_unknown_cause_never_leads_to_a_restore(log):
 
 
 def test_restore_that_a_blocker_would_refuse_is_not_next():
-    sentence, command, _ = diagnosis(
-        masters(), symptoms=logged("zeroed-database"), snapshot="a.db", cluster=inventory(volumes=None)
-    )
+    armed = {name: altered(facts, data_entries=("command",)) for name, facts in masters().items()}
+    sentence, command, _ = diagnosis(armed, symptoms=logged("zeroed-database"), snapshot="a.db")
     assert (command, "Resolve the blockers" in sentence) == ("", True)
 
 

@@ -32,6 +32,7 @@ bastions:
     b1: {address: 192.0.2.1}
 """
 
+_DEFAULT_RESTART = "if-needed, or services with kublr, or pods without a revision bump"
 _DELETE = "is empty; set a value, or delete the line"
 _NAME = "is not a name: a letter or digit, then letters, digits and . _ -"
 _PATH = "is not an absolute path without `.`, `..`, spaces or a trailing slash"
@@ -145,7 +146,7 @@ STRINGS = (
     Case(
         "empty policy",
         "policies: {workers: {restart: }}",
-        (f"4:31 policies.workers.restart: {_DELETE} to use the default (reboot)",),
+        (f"4:31 policies.workers.restart: {_DELETE} to use the default ({_DEFAULT_RESTART})",),
         4,
     ),
     Case(
@@ -153,7 +154,8 @@ STRINGS = (
         "policies: {workers: }",
         (
             f"4:21 policies.workers: {_DELETE} to use the default "
-            "(batch: 1, restart: reboot, max_failures: 0, ready_timeout_s: 600)",
+            f"(batch: 1, or 10% from 20 workers if their pods keep running; restart: {_DEFAULT_RESTART}; "
+            "max_failures: 0, or 1 per 50 workers if their pods keep running; ready_timeout_s: 600)",
         ),
         4,
     ),

@@ -46,7 +46,7 @@ def test_file_kind_is_detected(kind: HostFileKind, tmp_path: Path) -> None:
     file.write_text(FILES[kind])
     if kind is HostFileKind.ANSIBLE:
         inventory = load_inventory(file)
-        assert ([host.name for host in inventory.masters], inventory.policies.volumes) == (["node1"], None)
+        assert ([host.name for host in inventory.masters], inventory.policies.volumes) == (["node1"], "none")
     else:
         with pytest.raises(UsageError, match=f"file is {kind}"):
             load_inventory(file)

@@ -103,8 +103,6 @@ def test_absent_settings_stay_unset(tmp_path: Path) -> None:
     assert (host.port, host.user, host.key, host.jump, host.config) == (None,) * 5
     assert (host.paths.data, host.paths.certificates) == (None, None)
     assert host.node == "m1"
-    assert inventory.policies.volumes is None
-    assert inventory.policies.workers == WorkerPolicy(batch=1, max_failures=0, ready_timeout_s=600)
 
 
 def test_anchors_and_merge_keys_are_resolved(tmp_path: Path) -> None:

@@ -43,7 +43,7 @@ def test_warning_about_a_restore_is_printed_only_with_one(situation, is_shown):
     [("fine", "no restore is needed now"), ("down", "follow the diagnosis"), ("lost", "a restore is blocked")],
 )
 def test_error_agrees_with_the_verdict(situation, words):
-    error = blocker_error(checked(situation, block("volumes-policy", "", "not set", "")).diagnosis)
+    error = blocker_error(checked(situation, block("volumes-hook", "", "not set", "")).diagnosis)
     assert words in error.message
     assert error.exit_code == 3
 
