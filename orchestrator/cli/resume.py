@@ -73,6 +73,7 @@ def restart_workers(
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
     ] = "",
+    dry_run: options.DryRun = False,
     override: options.Override = None,
     confirm: options.Confirm = None,
     without: options.Without = None,
@@ -86,7 +87,8 @@ def restart_workers(
 
     If a restore still has workers to restart, only those are restarted.
     A worker restarts only if its kubelet reaches a ready API server.
-    `--restart pods` also affects the masters: there it stops every container that predates the last restore.
+    `--restart pods` and `reboot` stop every pod of a batch, without a drain.
+    `pods` also affects the masters: there it stops every container that predates the last restore.
 
     Example: orchestrator restart-workers -i cluster.yml
     """
@@ -104,7 +106,7 @@ def restart_workers(
         without=without,
         destroyed=destroyed,
     )
-    request = use_cases.RestartRequest(restart, frozenset(override or ()))
+    request = use_cases.RestartRequest(restart, frozenset(override or ()), dry_run)
     show(run_command(use_cases.restart_workers, request, session), session, as_json, print_result)
 
 

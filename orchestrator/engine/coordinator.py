@@ -401,6 +401,7 @@ class Coordinator:
         await restart.run()
         failed = restart.failed
         self._recorder.workers_ended(restart.restarted, failed)
+        self.result.unready_pods = restart.unready_pods
         if not failed:
             return
         if len(restart.no_access) == len(failed):

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 
 from orchestrator.core.model.outcome import Output, ProbeAnswer
-from orchestrator.core.model.plan import Phase, Plan, Step
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Step
 from orchestrator.core.runs.api_access import NoAccess, evaluate_access, is_overridden
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.runs.workers import seconds_left, unknown_workers
@@ -40,6 +40,7 @@ class RollingRestart:
         no_access: The failed hosts that were left untouched, because they may be unable to reach an API server.
         failed: The results of the hosts that have failed, or were not reached.
         restarted: The hosts that are restarted and Ready.
+        unready_pods: After `restart-workers`, why a worker's pods are not confirmed to be ready, by host.
     """
 
     plan: Plan
@@ -57,11 +58,13 @@ class RollingRestart:
     no_access: dict[str, NoAccess] = field(default_factory=dict)
     failed: list[StepResult] = field(default_factory=list)
     restarted: set[str] = field(default_factory=set)
+    unready_pods: dict[str, str] = field(default_factory=dict)
     _unknown: frozenset[str] = frozenset()
     _settles: dict[str, asyncio.Task[OrchestratorError | None]] = field(default_factory=dict)
     _taken_over: LockedError | None = None
     _counted_failures: int = 0
     _last_batch: Sequence[Step] = ()
+    _passed_unready: list[Step] = field(default_factory=list)
     _batches_s: list[float] = field(default_factory=list)
 
     async def run(self) -> None:
@@ -75,6 +78,9 @@ class RollingRestart:
                 await self._run_batches(await self._planned_again(later))
             else:
                 self.failed += [_missed(step, "unreachable") for step in later if step.host not in self.remotes]
+            if self.plan.kind is PlanKind.WORKERS and not self.failed:  # a restore waits for its workloads instead
+                self.unready_pods = await self._await_pods([*self._passed_unready, *self._last_batch])
+                self.raise_if_stop_requested()
         finally:
             for settle in self._settles.values():
                 settle.cancel()
@@ -159,7 +165,7 @@ class RollingRestart:
 
     async def _run_batch(self, batch: Sequence[Step]) -> bool:
         """Return whether any host had to restart."""
-        await self._await_pods()
+        await self._await_last_batch()
         self.raise_if_stop_requested()
         cleared = await self._await_api_access(batch)
         if not self._may_go_on:
@@ -230,11 +236,16 @@ class RollingRestart:
         self._report_progress()
         return result
 
-    async def _await_pods(self) -> None:
-        reasons = await asyncio.gather(*map(self.runner.await_pods, self._last_batch))
-        unready = {step.host: reason for step, reason in zip(self._last_batch, reasons, strict=True) if reason}
+    async def _await_last_batch(self) -> None:
+        unready = await self._await_pods(self._last_batch)
+        self._passed_unready += [step for step in self._last_batch if step.host in unready]
         for text in truncate_list(group_reasons(unready)):
             self.reporter.note(f"warning: {text}; the next batch starts anyway")
+
+    async def _await_pods(self, steps: Sequence[Step]) -> dict[str, str]:
+        """Return, by host, why its pods are not ready in time."""
+        reasons = await asyncio.gather(*map(self.runner.await_pods, steps))
+        return {step.host: reason for step, reason in zip(steps, reasons, strict=True) if reason}
 
     def _report_progress(self) -> None:
         total = len(self.phase.steps)

@@ -86,7 +86,7 @@ def test_outage_between_batches_leaves_the_other_workers_untouched(monkeypatch: 
             if restart.restarted:
                 destroy_quorum(world)
 
-        monkeypatch.setattr(rolling.RollingRestart, "_await_pods", fail_after_a_batch)
+        monkeypatch.setattr(rolling.RollingRestart, "_await_last_batch", fail_after_a_batch)
         halted = await restart_workers(world)
         assert restarted(halted) == ["worker-1", "worker-2"]
         assert halted.error is not None

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.health.lists import Item, ListError, ListPage, Object, OversizedPageError, read_page
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.lock_out import with_lock_out
@@ -38,6 +39,9 @@ class RestoredApi:
     def use_next_host(self) -> None:
         self.hosts.append(self.hosts.pop(0))
 
+    def page_query(self, host: str, page: str) -> Script:
+        return list_query(self.plan, host, page)
+
     async def read_all(self, path: str, read_item: Callable[[Object], Item], **query: str) -> list[Item]:
         items: list[Item] = []
         size = PAGE_SIZE
@@ -62,7 +66,7 @@ class RestoredApi:
     ) -> ListPage[Item]:
         host = self.hosts[0]
         parameters = urlencode({**query, "limit": size}, errors="replace")
-        output = await self.cluster.query(host, list_query(self.plan, host, f"{path}?{parameters}"))
+        output = await self.cluster.query(host, self.page_query(host, f"{path}?{parameters}"))
         if output.failure is Failure.TOO_LONG:
             raise OversizedPageError(output.detail)
         if output.exit_code != 0:

@@ -10,12 +10,14 @@ from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
+from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.live_nodes import read_live_nodes
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
+from orchestrator.app.stored_runs.budgets import find_broken_budgets
 from orchestrator.app.stored_runs.loading import connect_after_run, load_run
+from orchestrator.app.stored_runs.resumable import prepare_resume
 from orchestrator.app.stored_runs.resume import continue_run
 from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.cost.live_keys import newest_serving_member
@@ -32,6 +34,7 @@ from orchestrator.core.plans.summary import CLEAN_UP_S
 from orchestrator.core.plans.workers import (
     plan_worker_restart,
 )
+from orchestrator.core.report.plan.overview import PlanPreview, stops_workers_pods
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.api_access import access_finding, evaluate_access
 from orchestrator.core.runs.unresumable import KEEP_RUNNING
@@ -41,6 +44,7 @@ from orchestrator.errors import (
     RefusedError,
     UsageError,
     suggest_command,
+    suggest_variant,
 )
 from orchestrator.etcd.members import ResponseError
 
@@ -51,19 +55,27 @@ class RestartRequest:
 
     policy: str = ""
     overrides: frozenset[str] = frozenset()
+    dry_run: bool = False
 
 
-async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun:
+async def restart_workers(request: RestartRequest, session: Session) -> CompletedRun | PlanPreview:
     """Resume the run that still has workers to restart, or else restart all workers."""
     cluster = await connect_after_run(session)
-    await confirm_destroyed(session, cluster.inventory.left_out)
+    if not request.dry_run:
+        await confirm_destroyed(session, cluster.inventory.left_out)
     unfinished = await find_run_awaiting_workers(cluster, request.policy)
     cluster = with_restart_policy(cluster, request.policy)
+    if unfinished and request.dry_run:
+        cluster.reporter.note(f"run {unfinished.run} is unfinished: only the rest of its plan would run")
+        _, plan = await prepare_resume(cluster, unfinished.run)
+        return preview_plan(session, plan, suggest_variant("restart-workers"))
     if unfinished:
         return await continue_run(
             session, cluster, unfinished.run, Attempt(needs_verified_api=False, overrides=request.overrides)
         )
     plan = await plan_workers(cluster, request.overrides)
+    if request.dry_run:
+        return preview_plan(session, plan, suggest_variant("restart-workers"))
     await confirm_plan(session, plan)
     return await run_plan(cluster, plan)
 
@@ -96,7 +108,11 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
     findings = sort_findings(with_departed_workers((*preflight.findings, *access), cluster.inventory))
     estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
     estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
-    return assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
+    plan = assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
+    if not stops_workers_pods(plan):
+        return plan
+    budgets = await find_broken_budgets(cluster, plan, facts_by_host)
+    return plan.model_copy(update={"findings": (*findings, *budgets)})  # last, so that they stay on the screen
 
 
 async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[Finding]:

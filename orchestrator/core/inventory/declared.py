@@ -253,7 +253,7 @@ def _volumes_kind(value: object) -> str:
 
 
 def _none_if_empty(value: object) -> object:
-    """The stored plans of earlier releases have null if the inventory lacked the key."""
+    """Accept null, which an earlier release's plan has if its inventory lacked the key."""
     return Volumes.NONE if value is None else value
 
 

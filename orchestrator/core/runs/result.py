@@ -95,6 +95,7 @@ class RunResult:
     Attributes:
         proof: The hashes that show that the etcd members have the expected data, if the run verified them.
         restarted_hosts: The hosts that the rolling restart has seen Ready.
+        unready_pods: After `restart-workers`, why a worker's pods are not confirmed to be ready, by host.
         old_pods: The pods that predate the restored cluster and still watch it with old revisions, by host.
         unstopped_hosts: The hosts on which the newer pods could not be stopped before the API servers started.
         unreleased_hosts: The hosts on which kubelet could not be started, in case it was held.
@@ -117,6 +118,7 @@ class RunResult:
     verified_hash: VerifiedHash | None = None
     failed_workers: tuple[str, ...] = ()
     restarted_hosts: frozenset[str] = frozenset()
+    unready_pods: Mapping[str, str] = field(default_factory=dict)
     old_pods: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     unstopped_hosts: tuple[str, ...] = ()
     unreleased_hosts: tuple[str, ...] = ()

@@ -20,6 +20,7 @@ from orchestrator.app.restore.commands import PreviewRequest, RestoreRequest, pr
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.runs import execute, served
 from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.runs.listing import read_status
 from orchestrator.app.session import confirm
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
@@ -168,8 +169,11 @@ class Site:
     async def undo(self, kind="rollback", run=None, *, dry_run=False):
         return await self._run(undo_run, UndoRequest(kind, run, frozenset(), RunOptions(), dry_run=dry_run))
 
-    async def restart_workers(self):
-        return await self._run(restart_workers, RestartRequest())
+    async def restart_workers(self, policy="", *, dry_run=False):
+        return await self._run(restart_workers, RestartRequest(policy, dry_run=dry_run))
+
+    async def status(self):
+        return await self._run(read_status, None)
 
     async def resume(self):
         return await self._run(aborting_if_stale(resume), ResumeRequest(None, None, RunOptions()))

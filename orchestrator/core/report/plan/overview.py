@@ -127,7 +127,8 @@ def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
     if plan.estimate.pods_s:
         lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of that outage to stop"))
     lines += _reboot_lines(plan)
-    lines += long_restart_lines(plan, stops_pods=_stops_workers_pods(plan))
+    lines += _stopped_pod_lines(plan)
+    lines += long_restart_lines(plan, stops_pods=stops_workers_pods(plan))
     if plan.kind is PlanKind.RESTORE and (phase := point_of_no_return(plan)):
         lines.append(("undo", _describe_undo(plan, phase)))
     if plan.wal_hint:
@@ -392,8 +393,29 @@ def _reboot_lines(plan: Plan) -> Lines:
     return (warning, ("", gentler)) if plan.bump else (warning,)
 
 
-def _stops_workers_pods(plan: Plan) -> bool:
-    return reboots_workers(plan) or any(map(_restarts_containers, plan.steps_in(PhaseName.WORKERS)))
+def _stopped_pod_lines(plan: Plan) -> Lines:
+    """Say what `restart-workers` does to the pods. A restore lists the affected applications instead."""
+    phase = plan.phase(PhaseName.WORKERS)
+    if plan.kind is not PlanKind.WORKERS or phase is None or not phase.steps:
+        return ()
+    sentences = []
+    if stops_workers_pods(plan):
+        batch = pluralize(phase.batch, "worker")
+        sentences.append(f"EVERY pod will stop, on {batch} at a time: also databases, and all replicas that are there")
+        sentences.append("nothing is drained, and PodDisruptionBudgets are not obeyed")
+    if plan.steps_named(StepName.WORKERS_PODS):
+        sentences.append("on the masters, every container that is older than etcd will stop")
+    first, *others = sentences or ["will keep running: only kubelet restarts"]
+    return (("pods", first), *(("", text) for text in others))
+
+
+def stops_pods(step: Step) -> bool:
+    """Return whether this restart of a worker stops all of its pods."""
+    return isinstance(step.act, Reboot) or _restarts_containers(step)
+
+
+def stops_workers_pods(plan: Plan) -> bool:
+    return any(map(stops_pods, plan.steps_in(PhaseName.WORKERS)))
 
 
 def _restarts_if_needed(step: Step) -> bool:
@@ -438,12 +460,19 @@ def plan_headline(plan: Plan) -> str:
     elif plan.kind is PlanKind.PUT_BACK:
         parts.append("files to write")
     elif phase or not plan.undoes:
-        verb = "reboot" if reboots_workers(plan) else "restart"
-        if phase and any(map(_restarts_if_needed, phase.steps)):
-            verb = "restart if needed"
-        parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {verb}")
+        parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {_restart_verb(plan)}")
     parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
     return f"Plan: {', '.join(parts)}."
+
+
+def _restart_verb(plan: Plan) -> str:
+    if reboots_workers(plan):
+        return "reboot"
+    if any(map(_restarts_if_needed, plan.steps_in(PhaseName.WORKERS))):
+        return "restart if needed"
+    if plan.kind is PlanKind.WORKERS and stops_workers_pods(plan):
+        return "restart, with all pods"
+    return "restart"
 
 
 @dataclass(frozen=True)

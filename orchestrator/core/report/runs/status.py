@@ -17,6 +17,7 @@ from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan.overview import describe_phase
 from orchestrator.core.report.plan.parking import parked_entries
+from orchestrator.core.report.runs.restarted_pods import describe_restarts
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost
@@ -117,6 +118,8 @@ def _describe_no_return(plan: Plan, name: PhaseName) -> str:
 
 def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outage: Outage | None, now_s: float) -> str:
     """Say which services are down, on how many masters, and for how long."""
+    if plan.kind is PlanKind.WORKERS:
+        return describe_restarts(plan, records)
     down = [
         host
         for host, host_records in records.items()

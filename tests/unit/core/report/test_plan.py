@@ -102,7 +102,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
     assert text.startswith("Restart the workers of prod-1\n")
     assert NO_RETURN_LABEL not in text
     assert "2 hosts at a time; no more batches after a failure" in text
-    assert "Plan: 3 workers to restart." in text
+    assert "Plan: 3 workers to restart, with all pods." in text
 
 
 def test_old_data_path_is_shown_per_master(printed: Printed) -> None:
