@@ -216,7 +216,7 @@ class ParkedPods:
         return [replacement for replacement in not_seen_gone if not self._is_gone(replacement.host)]
 
     def _is_gone(self, host: str) -> bool:
-        return host in self._destroyed or self.workers.role_of(host) is Role.DEPARTED
+        return host in self._destroyed or self.workers.role_of(host) in (Role.DEPARTED, Role.RESET)
 
     def _describe(self, pod: ParkedPod, unasked: Collection[str]) -> str:
         if self._serving_since_s is None:

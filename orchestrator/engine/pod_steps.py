@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from orchestrator.core.hosts.replaced_pods import replaced_pods
-from orchestrator.core.inventory.inventory import Role
+from orchestrator.core.inventory.inventory import PASSED_OVER_ROLES
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.runs.pod_steps import (
@@ -152,7 +152,7 @@ class PodSteps:
         if busy := [host for host, task in tasks.items() if not task.done()]:
             self.reporter.note(f"waiting for pods to terminate on {join_names(busy)}")
         reasons = await asyncio.gather(*tasks.values())
-        skipped = {host for host in tasks if self.workers.role_of(host) in (Role.DEPARTED, Role.STRANGER)}
+        skipped = {host for host in tasks if self.workers.role_of(host) in PASSED_OVER_ROLES}
         return {host: reason for host, reason in zip(tasks, reasons, strict=True) if reason and host not in skipped}
 
     async def run_optional(self, step: Step, phase: Phase) -> str | None:

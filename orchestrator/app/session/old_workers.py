@@ -1,4 +1,4 @@
-"""An old inventory lacks Nodes, and lists workers that have left or whose address leads to another machine."""
+"""An old inventory lacks Nodes, and lists workers that have left, were reset, or whose address leads to another machine."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from orchestrator.adapters.config.inventory_file import unused_name
 from orchestrator.app.session.authorities import read_present_authorities
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_nodes import read_live_nodes
-from orchestrator.core.checks.cluster import check_unlisted_nodes, stranger_finding
+from orchestrator.core.checks.cluster import check_unlisted_nodes, reset_worker_finding, stranger_finding
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -50,23 +50,30 @@ def _new_file(cluster: Cluster) -> str:
 
 
 async def skip_strangers(cluster: Cluster, observation: Observation) -> tuple[Observation, tuple[Finding, ...]]:
-    """Return the observation without the strangers, and why each is skipped."""
+    """Return the observation without the strangers and the workers that were reset, and why each is skipped."""
     observed = observation.facts_by_host
     control_plane = [observed[host.name] for host in cluster.inventory.hosts_to_stop if host.name in observed]
     cluster.authorities |= {facts.kubelet.authorities for facts in control_plane if not facts.is_rebuilt} - {""}
     workers = [observed[host.name] for host in cluster.inventory.workers if host.name in observed]
     strangers = [facts for facts in workers if facts.kubelet.is_absent] + await _with_foreign_ca(cluster, workers)
-    names = {facts.host for facts in strangers}
-    cluster.pass_over(dict.fromkeys(names, Role.STRANGER))
-    own = {name: facts for name, facts in observed.items() if name not in names}
-    return replace(observation, facts_by_host=own), tuple(map(stranger_finding, strangers))
+    roles = {facts.host: Role.STRANGER for facts in strangers}
+    findings = list(map(stranger_finding, strangers))
+    has_agent = bool(cluster.distro.etcd.aided)  # it writes kubelet's files whenever it starts
+    for facts in workers:
+        if facts.kubelet.is_reset and not has_agent and facts.host not in roles:
+            # A restored pod must not start while the container that has replaced it may still run.
+            roles[facts.host] = Role.SKIPPED if facts.kubelet.running_on else Role.RESET
+            findings.append(reset_worker_finding(facts, cluster.inventory.distribution))
+    cluster.pass_over(roles)
+    own = {name: facts for name, facts in observed.items() if name not in roles}
+    return replace(observation, facts_by_host=own), tuple(findings)
 
 
 def note_strangers(cluster: Cluster, findings: Iterable[Finding]) -> None:
     """Say why a worker is skipped, if the plan could not."""
     for finding in findings:
         if finding.name == Check.WORKER_SKIPPED:
-            cluster.reporter.note(f"warning: {finding.host}: {finding.what}")
+            cluster.reporter.note(f"warning: {finding.host}: {finding.what}; {finding.remedy}")
 
 
 async def _with_foreign_ca(cluster: Cluster, workers: list[HostFacts]) -> list[HostFacts]:

@@ -77,6 +77,24 @@ def stranger_finding(facts: HostFacts) -> Finding:
     return warn(Check.WORKER_SKIPPED, facts.host, f"skipped, because {reason}", remedy)
 
 
+def reset_worker_finding(facts: HostFacts, distribution: str) -> Finding:
+    what = "skipped, because its kubelet has no kubeconfig, as after `kubeadm reset`"
+    if facts.kubelet.running_on:
+        what += "; reboot it, because containers of its old pods still run"
+    return warn(Check.WORKER_SKIPPED, facts.host, what, rejoin_advice(distribution))
+
+
+def rejoin_advice(distribution: str) -> str:
+    """Say how to join a worker that was reset. kubeadm refuses while a Node of that name is Ready."""
+    if distribution != "kubeadm":
+        return "to join it again, repeat its installation; or else remove it from the inventory"
+    return (
+        "to join it again once the API is up and its Node is not Ready, run "
+        "`kubeadm token create --print-join-command` on a master, and the printed command on this worker; "
+        "or else remove it from the inventory"
+    )
+
+
 def with_departed_workers(findings: Iterable[Finding], inventory: Inventory) -> Iterator[Finding]:
     """Replace what the checks have said about these workers, before it was known that their Nodes have left."""
     departed = [host.name for host in inventory.hosts_with_role(Role.DEPARTED)]

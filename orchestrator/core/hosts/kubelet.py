@@ -36,6 +36,8 @@ class Kubelet:
         authorities: The CA certificates in its kubeconfig, as PEM.
         is_absent: Whether the host certainly has no kubelet, not even a stopped one.
         is_disabled: Whether its unit is stopped, and also disabled or masked.
+        lacks_kubeconfig: Whether the file of `--kubeconfig` is missing, and so is a bootstrap kubeconfig.
+        lacks_config: Whether the file of `--config` is missing.
     """
 
     running_on: tuple[str, ...] = ()
@@ -49,6 +51,18 @@ class Kubelet:
     authorities: str = field(default="", repr=False)
     is_absent: bool = False
     is_disabled: bool = False
+    lacks_kubeconfig: bool = False
+    lacks_config: bool = False
+
+    @property
+    def is_reset(self) -> bool:
+        """Whether the host has left its cluster, as after `kubeadm reset`, which may fail to remove the containers.
+
+        A host whose pods run, and that has only lost the kubeconfig, is still a part of the cluster.
+        """
+        if not self.running_on:
+            return self.lacks_kubeconfig
+        return self.lacks_kubeconfig and self.lacks_config and self.flags is None
 
     @property
     def kubeconfig(self) -> str:
@@ -71,6 +85,7 @@ class Kubelet:
 def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Kubelet:
     signs = (facts.get(name, "").strip() for name in ("kubelet_arguments", "kubelet_units", "kubelet_health", "hold"))
     subject = re.search(r"system:node:([^\s,/]+)", facts.get("kubelet_subject", ""))
+    missing = facts.get("kubelet_missing", "").split()
     return Kubelet(
         running_on=runtimes_in(facts.get("pods_run_on", "")),
         configured_for=next(iter(runtimes_in(facts.get("kubelet_endpoint", ""))), ""),
@@ -83,6 +98,8 @@ def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Ku
         authorities=facts.get("kubelet_authorities", "").strip(),
         is_absent=unit_state == "not-found" and not any(signs),
         is_disabled=unit_state != "active" and bool(re.search("=(disabled|masked)", facts.get("kubelet_state", ""))),
+        lacks_kubeconfig="kubeconfig" in missing,
+        lacks_config="config" in missing,
     )
 
 

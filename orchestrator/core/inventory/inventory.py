@@ -27,8 +27,9 @@ class Role(StrEnum):
 
     A `master` has an etcd member, and an `api` host has an API server but no etcd member. A `bastion` is an SSH jump
     host. If the operator excludes a host with `--without`, a master gets the role `left-out` and a worker `skipped`.
-    A command itself passes over a worker that is `departed` (silent, and its Node has left), or whose address leads to
-    a `stranger` (a machine without a kubelet of this cluster).
+    A command itself passes over a worker that is `departed` (silent, and its Node has left) or `reset` (its kubelet has
+    no kubeconfig, and it runs no pods), or whose address leads to a `stranger` (a machine without a kubelet of this
+    cluster).
     """
 
     MASTER = "master"
@@ -39,9 +40,11 @@ class Role(StrEnum):
     API = "api"
     DEPARTED = "departed"
     STRANGER = "stranger"
+    RESET = "reset"
 
 
-UNCONTACTED_ROLES = (Role.SKIPPED, Role.DEPARTED, Role.STRANGER)
+PASSED_OVER_ROLES = (Role.DEPARTED, Role.STRANGER, Role.RESET)
+UNCONTACTED_ROLES = (Role.SKIPPED, *PASSED_OVER_ROLES)
 _NO_NODE = "NONE"
 """A stranger's ``node``. No Node has capitals, so one with the host's name counts as missing from the inventory."""
 
@@ -127,10 +130,10 @@ class Inventory(Frozen):
     @property
     def passed_over(self) -> tuple[Host, ...]:
         """The workers that are skipped without `--without`."""
-        return (*self.hosts_with_role(Role.DEPARTED), *self.hosts_with_role(Role.STRANGER))
+        return tuple(host for role in PASSED_OVER_ROLES for host in self.hosts_with_role(role))
 
     def pass_over(self, roles: Mapping[str, Role]) -> Self:
-        """Return a copy in which these workers are `departed` or a `stranger`."""
+        """Return a copy in which these workers have these roles, and are no longer contacted."""
         hosts = dict(self._by_name)
         for name, role in roles.items():
             node = _NO_NODE if role is Role.STRANGER else hosts[name].node

@@ -78,3 +78,20 @@ def test_ca_bundle_is_read_inline_or_from_its_file_without_a_key(host):
     for setting, authorities in expected.items():
         (host.root / "kubeconfig").write_text(f"clusters:\n- cluster:\n    server: https://api\n    {setting}\n")
         assert kubelet_of(host, f"--kubeconfig={host.root}/kubeconfig").authorities == authorities
+
+
+@pytest.mark.e2e
+def test_reset_host_has_neither_a_kubeconfig_nor_one_to_bootstrap_from(host):
+    flags = (
+        f"--bootstrap-kubeconfig={host.root}/bootstrap --kubeconfig={host.root}/kubeconfig --config={host.root}/config"
+    )
+    reset = replace(kubelet_of(host, flags), running_on=())
+    assert reset.is_reset
+    assert replace(reset, running_on=("containerd",)).is_reset
+    assert not replace(reset, running_on=("containerd",), lacks_config=False).is_reset
+    for unknown in ("", "--kubeconfig=$FILE", "--kubeconfig=relative"):
+        assert not kubelet_of(host, unknown).lacks_kubeconfig
+    for name in ("bootstrap", "kubeconfig"):
+        (host.root / name).touch()
+        assert not kubelet_of(host, flags).lacks_kubeconfig
+        (host.root / name).unlink()

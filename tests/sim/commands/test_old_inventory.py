@@ -9,6 +9,7 @@ from harness.certificates import CertificateAuthority
 from orchestrator.app.session import old_workers
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.runs.choices import absent_hosts
+from orchestrator.distros import KUBLR
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.objects import stored
 
@@ -167,6 +168,42 @@ def test_a_stranger_that_appears_after_the_plan_does_not_run_any_step(is_saved):
         assert not result.result.unreleased_hosts
         assert not site.world.hosts[OLD].disk.files_under(site.world.inventory.host(OLD).paths.state)
         assert any("trusts none" in note for note in site.notes)
+
+    run(story)
+
+
+@pytest.mark.parametrize("moment", ["before the plan", "during the run"])
+def test_a_reset_worker_is_skipped_until_it_has_joined_again(moment):
+    async def story(site):
+        site.patch.setattr(type(KUBLR.etcd), "aided", None)  # no agent would configure it again
+        if moment == "during the run":
+            site.events["start"] = site.crash_laptop
+            with pytest.raises(asyncio.CancelledError):
+                await site.restore()
+            await asyncio.sleep(120)
+        site.kubelets[OLD] = Kubelet(lacks_kubeconfig=True)
+
+        result = await (site.resume() if moment == "during the run" else site.restore())
+
+        assert_skipped(result)
+        assert dict(result.summary_lines())["not joined"].startswith(f"{OLD}: to join it again")
+        assert not any(finding.what.endswith(f"restart them: {OLD}") for finding in result.plan.findings)
+        site.kubelets.clear()
+        assert OLD in (await site.restart_workers()).result.restarted_hosts
+
+    run(story)
+
+
+def test_a_reset_worker_with_containers_counts_as_excluded():
+    async def story(site):
+        site.patch.setattr(type(KUBLR.etcd), "aided", None)
+        site.kubelets[OLD] = Kubelet(lacks_kubeconfig=True, lacks_config=True, running_on=("docker",))
+
+        result = await site.restore()
+
+        assert result.error is None
+        assert absent_hosts(result.plan) == [OLD]
+        assert "containers of its old pods still run" in findings(result.plan)["worker-skipped", OLD]
 
     run(story)
 

@@ -17,7 +17,7 @@ from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan.overview import describe_phase
 from orchestrator.core.report.plan.parking import parked_entries
-from orchestrator.core.report.runs.restarted_pods import describe_restarts
+from orchestrator.core.report.runs.workers import describe_restarts
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost

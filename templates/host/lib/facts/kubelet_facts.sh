@@ -18,6 +18,7 @@ kubelet_facts() {
         fact kubelet_name print_if_set "$node_name"
         pod_path_fact
         image_gc_facts
+        fact kubelet_missing missing_kubelet_files
         kubelet_certificate_facts
         fact kubelet_authorities kubelet_authorities 2>/dev/null
     }
@@ -31,6 +32,13 @@ kubelet_unit_files() { # DIRECTORY...: prints the units that seem to start a kub
 kubelet_authorities() { # Prints the CAs that kubelet trusts, unless its kubeconfig has several clusters.
     [ "$(kubeconfig_value server | grep -c .)" -le 1 ] || return 0
     kubeconfig_file certificate-authority | sed -n '/^-----BEGIN CERTIFICATE-----/,/^-----END CERTIFICATE-----/p'
+}
+missing_kubelet_files() { # Prints `kubeconfig` if kubelet has none and cannot get one, and `config` if it lacks that file.
+    if is_missing "$kubeconfig" && ! [ -e "$bootstrap_kubeconfig" ]; then echo kubeconfig; fi
+    if is_missing "$kubelet_config"; then echo config; fi
+}
+is_missing() { # PATH: fails for an unknown or relative path, and without root, who alone sees every file.
+    case $1 in /*) [ "$(id -u)" = 0 ] && ! [ -e "$1" ] ;; *) false ;; esac
 }
 print_if_set() { if [ -n "$1" ]; then echo "$1"; fi; }
 kubelet_certificate_facts() {
@@ -69,6 +77,7 @@ kubelet_flags() { # Prints each flag that has a value on its own line.
 }
 read_kubelet_flags() { # Sets a variable to the last value of each flag. A value that refers to a variable is unknown.
     kubelet_config='' drop_ins='' kubeconfig='' node_name='' runtime_kind='' endpoint='' pod_path='' gc_percent=''
+    bootstrap_kubeconfig=''
     while IFS= read -r flag; do
         value=${flag#*[= ]}
         case $value in '') continue ;; *'$'*) value= ;; esac
@@ -76,6 +85,7 @@ read_kubelet_flags() { # Sets a variable to the last value of each flag. A value
         --config) kubelet_config=$value ;;
         --config-dir) drop_ins=$value ;;
         --kubeconfig) kubeconfig=$value ;;
+        --bootstrap-kubeconfig) bootstrap_kubeconfig=$value ;;
         --hostname-override) node_name=$value ;;
         --container-runtime) runtime_kind=$value ;;
         --container-runtime-endpoint) endpoint=$value ;;

@@ -1,7 +1,9 @@
-"""What `status` and a result say about the pods of restarted workers."""
+"""What `status` and a result say about the workers and their pods."""
 
 from __future__ import annotations
 
+from orchestrator.core.checks.cluster import rejoin_advice
+from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.report.output import Lines
@@ -36,7 +38,14 @@ def describe_restarts(plan: Plan, records: RecordsByHost) -> str:
     return "; ".join(parts) or "nothing was stopped"
 
 
-def restarted_pod_lines(plan: Plan, result: RunResult) -> Lines:
+def worker_lines(plan: Plan, result: RunResult) -> Lines:
+    lines = _pod_lines(plan, result)
+    if reset := [host.name for host in plan.inventory.hosts_with_role(Role.RESET)]:
+        lines += (("not joined", f"{join_names(reset)}: {rejoin_advice(plan.inventory.distribution)}"),)
+    return lines
+
+
+def _pod_lines(plan: Plan, result: RunResult) -> Lines:
     """Return nothing after a restore, which reports its workloads instead."""
     if plan.kind is not PlanKind.WORKERS:
         return ()
