@@ -32,10 +32,11 @@ def init(
         str, typer.Option("--distribution", metavar="NAME", help="With --from: kubeadm, kublr or systemd.")
     ] = "",
     masters: Annotated[
-        list[str] | None, typer.Option("--masters", metavar="GROUP", help="With --from: Ansible group that runs etcd.")
+        list[str] | None,
+        typer.Option("--masters", metavar="GROUP", help="With --from: group or output that runs etcd."),
     ] = None,
     workers: Annotated[
-        list[str] | None, typer.Option("--workers", metavar="GROUP", help="With --from: Ansible group of workers.")
+        list[str] | None, typer.Option("--workers", metavar="GROUP", help="With --from: group or output of workers.")
     ] = None,
     key: Annotated[
         Path | None,

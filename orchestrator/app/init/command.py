@@ -33,7 +33,7 @@ from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
 from orchestrator.errors import UnreachableError, UsageError, suggest_retry
 
-_GROUPS_NEED_ANSIBLE = "--masters and --workers need --from with an Ansible inventory"
+_GROUPS_NEED_FILE = "--masters and --workers need --from with an Ansible inventory or Terraform's output"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,7 +55,7 @@ class InitRequest:
             raise UsageError(f"{self.out} already exists: choose another name with -o", suggest_retry(out=unused))
         check_distribution(self.distribution)
         if self.groups and not self.described:
-            raise UsageError(_GROUPS_NEED_ANSIBLE)
+            raise UsageError(_GROUPS_NEED_FILE)
 
     def conversion_options(self) -> list[str]:
         """Return the options that convert the same file again."""
@@ -106,15 +106,15 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
     match kind:
         case HostFileKind.ANSIBLE:
             return read_ansible(path, text, name, use_ansible_inventory=True, choice=groups)
+        case HostFileKind.TERRAFORM:
+            draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION, groups)
+            return with_absolute_paths(draft, path.parent), ()
         case HostFileKind() if groups:
-            raise UsageError(_GROUPS_NEED_ANSIBLE)
+            raise UsageError(_GROUPS_NEED_FILE)
         case HostFileKind.KUBECONFIG:
             return await _draft_from_api(path, name), (
                 "the SSH user: set `user` under `defaults`, unless your ssh_config has it",
             )
-        case HostFileKind.TERRAFORM:
-            draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION)
-            return with_absolute_paths(draft, path.parent), ()
         case _ if document.data is None and document.faults:
             raise faults_error(str(path), document.faults)
         case _:

@@ -60,7 +60,7 @@ class UnknownMastersError(UsageError):
 
 
 def names_for_role(names: Iterable[str], role: str) -> list[str]:
-    """Return the names of Ansible groups or Terraform outputs that match ``role``, such as ``WORKERS_PATTERN``.
+    """Return the names of the groups that match ``role``, such as ``WORKERS_PATTERN``.
 
     If some matching names start with `kube` or `k8s`, only those are returned: the others belong to other software.
     """
@@ -95,7 +95,7 @@ def _recognised_roles(names: Sequence[str]) -> RoleGroups:
     exact = _exact_roles(names)
     if exact.masters:
         specific = [name for name in names if not re.fullmatch(_VAGUE, name)]
-        loose = _families(specific).get(_parse(exact.masters[0])[1], RoleGroups())
+        loose = _families(specific).get(role_and_stem(exact.masters[0])[1], RoleGroups())
         return RoleGroups(exact.etcd, exact.control_plane or loose.control_plane, exact.workers or loose.workers)
     families = _families(names)
     # `db_masters` may belong to other software, and `k8s_a_masters` and `k8s_b_masters` to two clusters.
@@ -110,14 +110,14 @@ def _recognised_roles(names: Sequence[str]) -> RoleGroups:
 
 def _chosen_roles(names: Sequence[str], masters: Sequence[str]) -> RoleGroups:
     """Add the groups that are named like the masters' group. Any other group may belong to another cluster."""
-    role, stem = _parse(masters[0])
+    role, stem = role_and_stem(masters[0])
     if role is None:
         return replace(_exact_roles(names), etcd=masters)
     family = _families(names)[stem]
     return RoleGroups(masters, family.control_plane if role == ETCD_PATTERN else (), family.workers)
 
 
-def _parse(name: str) -> tuple[str | None, frozenset[str]]:
+def role_and_stem(name: str) -> tuple[str | None, frozenset[str]]:
     """Return a group's role, and its stem: the words that tell clusters apart, such as `prod` in `prod_masters`."""
     text = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
     text = re.sub(_KUBERNETES, "_k8s_", text)
@@ -134,7 +134,7 @@ def _families(names: Sequence[str]) -> dict[frozenset[str], RoleGroups]:
     """Return the groups that share each stem."""
     groups: dict[frozenset[str], dict[str, list[str]]] = {}
     for name in names:
-        role, stem = _parse(name)
+        role, stem = role_and_stem(name)
         if role:
             groups.setdefault(stem, {key: [] for key in _ROLE_WORDS})[role].append(name)
     return {stem: RoleGroups(*by_role.values()) for stem, by_role in groups.items()}
@@ -156,7 +156,7 @@ def _unknown_masters(problem: str, inventory: AnsibleInventory, names: Sequence[
 
 
 def _choices_without_hint(groups: Sequence[str]) -> list[GroupChoice]:
-    workers = [name for name in groups if _parse(name)[0] == WORKERS_PATTERN]
+    workers = [name for name in groups if role_and_stem(name)[0] == WORKERS_PATTERN]
     candidates = [name for name in groups if name not in workers] or groups
     if len(groups) == 2:
         workers = list(groups)

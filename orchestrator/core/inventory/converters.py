@@ -14,14 +14,10 @@ from itertools import zip_longest
 from typing import Any
 
 from orchestrator.core.inventory.ansible_groups import as_variables
-from orchestrator.core.inventory.ansible_roles import (
-    CONTROL_PLANE_PATTERN,
-    ETCD_PATTERN,
-    WORKERS_PATTERN,
-    names_for_role,
-)
+from orchestrator.core.inventory.ansible_roles import GroupChoice
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name
 from orchestrator.core.inventory.file_kinds import as_mapping
+from orchestrator.core.inventory.terraform_roles import assign_output_roles, hosts_in, read_host_lists
 from orchestrator.core.inventory.values import Login, is_host_key
 from orchestrator.errors import UsageError
 
@@ -49,27 +45,28 @@ def _node_address(node: Mapping[str, Any]) -> str:
     return str(address_by_type.get("InternalIP") or address_by_type.get("ExternalIP") or "")
 
 
-def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str) -> Draft:
-    """Return the draft for Terraform's output. Raises UsageError if it does not list a master.
-
-    The output is either in kubeone's format, or has lists of addresses under names such as `masters` and `workers`.
-    """
+def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str, choice: GroupChoice | None) -> Draft:
+    """Return the draft for Terraform's output, in kubeone's format or any other. Raises UsageError."""
     values = {key: output["value"] for key, output in data.items()}
-    if control := as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane")):
+    control = as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane"))
+    if control and not choice:
         return _draft_from_kubeone(control, values, name, distribution)
-    keys_by_role = [names_for_role(values, role) for role in (ETCD_PATTERN, CONTROL_PLANE_PATTERN, WORKERS_PATTERN)]
-    etcd, control_plane, workers = (
-        [host for key in keys for host in _output_hosts(values[key])] for keys in keys_by_role
-    )
-    masters = etcd or control_plane
-    api_servers = _without_addresses_of(control_plane, masters)
-    unused_keys = [key for key in values if not any(key in keys for keys in keys_by_role)]
-    return replace(
-        _make_draft(name, distribution, masters, _without_addresses_of(workers, masters + api_servers)),
+    lists = read_host_lists(values)
+    roles = assign_output_roles(lists, choice or GroupChoice())
+    masters = hosts_in(lists, roles.masters)
+    api_servers = _without_addresses_of(hosts_in(lists, roles.control_plane), masters)
+    workers = _without_addresses_of(hosts_in(lists, roles.workers), masters + api_servers)
+    used = {*roles.masters, *roles.control_plane, *roles.workers}
+    left_out = [f"the output {key}: not chosen with --masters or --workers" for key in lists if key not in used]
+    with_hosts = {key.partition(".")[0] for key in lists}
+    left_out += [f"the output {key}: no host's address" for key in values if key not in with_hosts]
+    draft = replace(
+        _make_draft(name, distribution, masters, workers),
         api_servers=tuple(api_servers),
         guess="the file does not specify one",
-        left_out=tuple(f"the output {key}: no known role" for key in unused_keys),
+        left_out=tuple(left_out),
     )
+    return draft.with_defaults()
 
 
 def _without_addresses_of(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
@@ -136,16 +133,6 @@ def _as_port(text: str) -> int | None:
 
 def _as_host_key(text: str) -> str:
     return text.strip() if is_host_key(text.strip()) else ""
-
-
-def _output_hosts(value: object) -> Iterator[DraftHost]:
-    """Yield the hosts of one output, which is a mapping of names to addresses, a list of addresses, or one address."""
-    if isinstance(value, Mapping):
-        yield from (DraftHost(str(name), str(address)) for name, address in value.items())
-    else:
-        yield from (
-            DraftHost(address, address) for address in _as_strings([value] if isinstance(value, str) else value)
-        )
 
 
 def _make_draft(name: str, distribution: str, masters: list[DraftHost], workers: list[DraftHost]) -> Draft:

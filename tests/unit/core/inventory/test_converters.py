@@ -94,18 +94,6 @@ async def test_kubeone_terraform_output_is_converted(tmp_path: Path) -> None:
     assert draft.masters == (DraftHost("cp-0", "10.0.0.1"), DraftHost("cp-1", "10.0.0.2"))
 
 
-async def test_terraform_address_lists_are_converted(tmp_path: Path) -> None:
-    outputs = {"masters": ["10.0.0.1"], "workers": {"w-1": "10.0.0.9"}}
-    file = tmp_path / "tf.json"
-    file.write_text(json.dumps({name: {"type": "list", "value": value} for name, value in outputs.items()}))
-    draft, _ = await draft_from_file(file, "prod")
-    assert (draft.masters, draft.workers) == ((DraftHost("10.0.0.1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
-    for name in ("vpc", "kubeone_hosts"):
-        file.write_text(json.dumps({name: {"type": "string", "value": "vpc-1"}}))
-        with pytest.raises(UsageError, match="does not list any master"):
-            await draft_from_file(file, "")
-
-
 def node(name: str, address: str, **labels: str) -> dict[str, Any]:
     addresses = [{"type": "Hostname", "address": name}, {"type": "InternalIP", "address": address}]
     return {"metadata": {"name": name, "labels": labels}, "status": {"addresses": addresses}}

@@ -1,0 +1,161 @@
+"""Find the lists of hosts in the values of `terraform output -json`.
+
+Terraform has no convention for them. An output may be an address, or a list or map of addresses or of objects, and may
+nest those. An object may have several addresses, so each of its fields gives a list of its own, such as
+`masters.public_ip`.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from orchestrator.core.inventory.ansible_roles import role_and_stem
+from orchestrator.core.inventory.draft import DraftHost
+from orchestrator.core.inventory.values import is_user_name
+
+ADDRESS_WORDS = r"ips?|ipv[46]|addr|address(es)?|dns|fqdns?|hostnames?|hosts?|public|private|internal|external"
+_NO_HOST_WORDS = (
+    r"[ane]?lbs?|loadbalancer|balancer|vip|endpoint|gateway|gw|cidrs?|subnets?|netmask|nameservers?|mac|bastion"
+    r"|password|token|secret|key"
+)
+_DNS_NAME = re.compile(r"[A-Za-z][A-Za-z0-9-]*(\.[A-Za-z0-9][A-Za-z0-9-]*)*")
+_NAME_FIELDS = ("name", "hostname", "node_name", "vm_name")
+_USER_FIELDS = ("ssh_user", "user", "username")
+_ROLE_FIELDS = ("role", "node_role", "node_type", "type")
+
+Fields = Mapping[str, object]
+
+
+@dataclass(frozen=True, slots=True)
+class ListedHost:
+    """``role_hint`` is the host's own word for its role, or else its name."""
+
+    host: DraftHost
+    role_hint: str
+
+
+def host_lists(name: str, value: object) -> Iterator[tuple[str, list[ListedHost]]]:
+    """Yield each list of hosts in an output, with the name by which `--masters` and `--workers` select it."""
+    if has_word(name, _NO_HOST_WORDS):
+        return
+    if not isinstance(value, Mapping):
+        items = _flatten(value)
+        if any(isinstance(item, Mapping) for item in items):
+            yield from _lists_by_field(name, [("", item) for item in items if isinstance(item, Mapping)])
+        else:
+            yield from _addresses(name, [("", item) for item in items])
+    elif any(_is_field(key) and not _is_collection(item) for key, item in value.items()):
+        yield from _lists_by_field(name, [("", value)])
+    elif any(_is_group(key, item) for key, item in value.items()):
+        for key, item in value.items():
+            yield from host_lists(f"{name}.{key}", item)
+    elif any(map(_is_collection, value.values())):
+        yield from _lists_by_field(name, [(str(key), _as_fields(item)) for key, item in value.items()])
+    else:
+        yield from _addresses(name, [(str(key), item) for key, item in value.items()])
+
+
+def has_word(name: str, pattern: str) -> bool:
+    words = re.split(r"[-_.]|(?<=[a-z])(?=[A-Z])", name)
+    return any(re.fullmatch(pattern, word.lower()) for word in words)
+
+
+def is_ip(text: str) -> bool:
+    try:
+        ipaddress.ip_address(text)
+    except ValueError:
+        return False
+    return True
+
+
+def _is_collection(value: object) -> bool:
+    return isinstance(value, Mapping | list)
+
+
+def _is_field(key: object) -> bool:
+    """Return whether a key is like `public_ip`, and not a host's name such as `ip-10-0-0-1` or `master-host-a`."""
+    words = re.split(r"[-_]|(?<=[a-z])(?=[A-Z])", str(key))
+    is_named_host = any(word.isdecimal() for word in words)
+    return has_word(str(key), ADDRESS_WORDS) and not is_named_host and role_and_stem(str(key))[0] is None
+
+
+def _is_group(key: object, value: object) -> bool:
+    """Return whether an entry of a map holds several hosts, such as `workers` or `private_ips`, and is not one host."""
+    if isinstance(value, Mapping):
+        return not any(_is_field(field) and not _is_collection(item) for field, item in value.items())
+    role, stem = role_and_stem(str(key))
+    return isinstance(value, list) and (_is_field(key) or (role is not None and not stem) or str(key).endswith("s"))
+
+
+def _flatten(value: object) -> list[object]:
+    """Undo a splat inside brackets, and `join`."""
+    if isinstance(value, list):
+        return [item for part in value for item in _flatten(part)]
+    if isinstance(value, str):
+        return [part.strip() for part in re.split(r"[,\n]", value)]
+    return [value]
+
+
+def _as_fields(value: object) -> Fields:
+    return value if isinstance(value, Mapping) else {"ip": value}
+
+
+def _addresses(name: str, entries: Sequence[tuple[str, object]]) -> Iterator[tuple[str, list[ListedHost]]]:
+    role, stem = role_and_stem(name)
+    may_be_name = has_word(name, ADDRESS_WORDS) or (role is not None and stem <= {"k8s"})
+    hosts = []
+    for key, value in entries:
+        if address := _as_address(value, may_be_name=may_be_name):
+            hosts.append(ListedHost(DraftHost(key or address, address), key))
+    if hosts:
+        yield name, hosts
+
+
+def _lists_by_field(name: str, objects: Sequence[tuple[str, Fields]]) -> Iterator[tuple[str, list[ListedHost]]]:
+    by_field: dict[str, list[ListedHost]] = {}
+    for key, fields in objects:
+        host_name = _first_text(fields, _NAME_FIELDS) or key
+        user = _first_text(fields, _USER_FIELDS)
+        role_hint = _first_text(fields, _ROLE_FIELDS)
+        if role_and_stem(role_hint)[0] is None:
+            role_hint = host_name
+        for field, address in _address_fields(fields):
+            host = DraftHost(host_name or address, address, user=user if is_user_name(user) else "")
+            by_field.setdefault(field, []).append(ListedHost(host, role_hint))
+    if len(by_field) > 1:  # then it is only the host's name
+        by_field.pop("hostname", None)
+    for field, hosts in by_field.items():
+        yield (name if len(by_field) == 1 else f"{name}.{field}"), hosts
+
+
+def _address_fields(fields: Fields) -> Iterator[tuple[str, str]]:
+    """Yield one host's addresses. Each position in a list is a field of its own, because it is another network."""
+    for field, value in fields.items():
+        if has_word(str(field), _NO_HOST_WORDS):
+            continue
+        may_be_name = has_word(str(field), ADDRESS_WORDS)
+        for index, item in enumerate(_flatten(value)):
+            if address := _as_address(item, may_be_name=may_be_name):
+                yield (f"{field}{index + 1}" if index else str(field)), address
+
+
+def _first_text(fields: Fields, names: Sequence[str]) -> str:
+    texts = (fields.get(name) for name in names)
+    return next((text for text in texts if isinstance(text, str) and text), "")
+
+
+def _as_address(value: object, *, may_be_name: bool) -> str | None:
+    """Return the address in a value. An id or a machine type looks like a DNS name, so the context must allow one."""
+    if not isinstance(value, str):
+        return None
+    try:
+        interface = ipaddress.ip_interface(value)
+    except ValueError:
+        return value if may_be_name and _DNS_NAME.fullmatch(value) else None
+    is_subnet = interface.network.num_addresses > 2 and interface.ip == interface.network.network_address
+    if is_subnet or interface.ip.is_unspecified:
+        return None
+    return value.partition("/")[0]

@@ -1,0 +1,139 @@
+"""`init --from` with the output of `terraform output -json`, in the shapes that modules give it."""
+
+import json
+import re
+import shlex
+from itertools import product
+
+import pytest
+
+from orchestrator.app.init.command import InitRequest, draft_from_file, init
+from orchestrator.core.inventory.ansible_roles import GroupChoice
+from orchestrator.core.inventory.converters import draft_from_terraform
+from orchestrator.errors import UsageError
+
+MASTERS = {"shop-cp-1": "10.0.0.11", "shop-cp-2": "10.0.0.12"}
+WORKERS = {"shop-worker-1": "10.0.0.21"}
+OTHERS = {
+    "vpc_id": "vpc-0a1",
+    "master_ids": ["i-0a1", "i-0a2"],
+    "master_hostnames": list(MASTERS),
+    "master_instance_type": "t3.medium",
+    "master_subnet": "10.0.0.0/24",
+    "control_plane_lb_ip": "10.0.0.5",
+    "master_count": 2,
+    "worker_public_ips": ["", None],
+}
+SHAPES = {
+    "list": lambda hosts: list(hosts.values()),
+    "nested list": lambda hosts: [list(hosts.values())],
+    "joined": lambda hosts: ", ".join(hosts.values()),
+    "map": dict,
+    "map of lists": lambda hosts: {name: [address] for name, address in hosts.items()},
+    "with prefixes": lambda hosts: {name: f"{address}/24" for name, address in hosts.items()},
+    "list of objects": lambda hosts: [{"hostname": name, "ip": ip, "id": "i-1"} for name, ip in hosts.items()],
+    "map of objects": lambda hosts: {
+        name: {"ipv4_address": ip, "gateway": "10.0.0.1", "ssh": f"ssh ops@{ip}", "tags": {"a": "b"}}
+        for name, ip in hosts.items()
+    },
+}
+NAMES = [
+    ("masters", "workers"),
+    ("k8s_control_plane_private_ips", "k8s_node_private_ips"),
+    ("shop-controlplane-details", "shop-agent-details"),
+    ("masterAddresses", "workerAddresses"),
+]
+
+
+def as_outputs(values):
+    return {name: {"sensitive": False, "type": "dynamic", "value": value} for name, value in values.items()}
+
+
+def addresses(draft):
+    return [host.address for host in draft.masters], [host.address for host in draft.workers]
+
+
+def convert(values, choice=None):
+    return draft_from_terraform(as_outputs(values), "shop", "kubeadm", choice)
+
+
+EXPECTED = list(MASTERS.values()), list(WORKERS.values())
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_every_shape_gives_the_same_hosts_under_every_name(shape):
+    for (masters, workers), is_nested in product(NAMES, (False, True)):
+        values = {masters: SHAPES[shape](MASTERS), workers: SHAPES[shape](WORKERS)}
+        if is_nested and shape != "joined":
+            values = {"cluster": values}
+        assert addresses(convert(OTHERS | values)) == EXPECTED, values
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"master1_ip": "10.0.0.11", "master2_ip": "10.0.0.12", "worker_ip": "10.0.0.21"},
+        {"first_master": {"name": "a", "ip": "10.0.0.11"}, "other_masters": ["10.0.0.12"], "workers": WORKERS},
+        {"vm_ips": MASTERS | WORKERS},
+        {"nodes": SHAPES["map of objects"](MASTERS | WORKERS)},
+        {"masters": MASTERS, "node_ips": [*MASTERS.values(), *WORKERS.values()]},
+        {"k8s_masters": MASTERS, "db_master_ip": "10.0.9.9", "workers": WORKERS},
+        {
+            "vms": [
+                {"role": "control-plane", "ip": "10.0.0.11"},
+                {"role": "control-plane", "ip": "10.0.0.12"},
+                {"role": "worker", "ip": "10.0.0.21"},
+            ]
+        },
+    ],
+)
+def test_roles_may_be_spread_or_mixed(values):
+    assert addresses(convert(values)) == EXPECTED
+
+
+def test_names_users_and_separate_api_servers_are_kept():
+    draft = convert({"etcd_ips": {"e1": {"ip": "10.0.0.1", "user": "ops"}}, "masters": ["cp.example.com"]})
+    assert [(host.name, host.user) for host in draft.masters] == [("e1", "ops")]
+    assert [host.address for host in draft.api_servers] == ["cp.example.com"]
+
+
+def on_two_networks(hosts):
+    return {name: {"private_ip": ip, "public_ip": ip.replace("10.0.0", "192.0.2")} for name, ip in hosts.items()}
+
+
+@pytest.mark.parametrize(
+    ("values", "offers"),
+    [
+        ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 2),
+        ({"masters": MASTERS, "workers": on_two_networks(WORKERS)}, 2),
+        ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 2),
+        ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 2),
+        ({"servers": list(MASTERS.values()), "agents": WORKERS}, 1),
+    ],
+)
+async def test_doubt_is_an_error_whose_commands_work(values, offers, tmp_path):
+    file = tmp_path / "tf.json"
+    file.write_text(json.dumps(as_outputs(values)))
+    with pytest.raises(UsageError, match="cannot tell which output") as raised:
+        await init(InitRequest(tmp_path / "new.yml", described=file), None)
+    commands = [shlex.split(line) for line in re.findall(r"`(orchestrator init --from .*)`", raised.value.message)]
+    commands = commands or [[raised.value.next_step.command, *raised.value.next_step.arguments]]
+    assert len(commands) == offers
+
+    found = []
+    for words in commands:
+        pairs = list(zip(words, words[1:], strict=False))
+        masters = tuple(value for option, value in pairs if option == "--masters")
+        workers = tuple(value for option, value in pairs if option == "--workers")
+        draft, _ = await draft_from_file(file, "", GroupChoice(masters, workers))
+        found.append(addresses(draft))
+    assert EXPECTED in found
+
+
+def test_errors_list_the_outputs():
+    with pytest.raises(UsageError, match=r"no addresses are in an output mastr; the file has masters \(10\.0\.0\.11"):
+        convert({"masters": MASTERS}, GroupChoice(("mastr",)))
+    with pytest.raises(UsageError, match="the file has no addresses"):
+        convert({"vpc": "vpc-1", "kubeone_hosts": {}})
+    with pytest.raises(UsageError, match="workers' addresses"):
+        convert({"masters": MASTERS, "workers": WORKERS, "ci_worker_ips": ["10.9.9.9"]})
