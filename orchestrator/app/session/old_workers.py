@@ -1,4 +1,4 @@
-"""An old inventory lacks Nodes, and lists workers that have left, were reset, or whose address leads to another machine."""
+"""An old inventory lacks Nodes, and lists workers that have left, were reset, or are other machines now."""
 
 from __future__ import annotations
 

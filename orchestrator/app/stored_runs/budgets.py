@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
-from orchestrator.core.checks.budgets import (
+from orchestrator.core.health.budgets import (
     Budget,
     batch_by_node,
     check_budgets,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from orchestrator.core.checks.budgets import Budget, BudgetedPod, batch_by_node, check_budgets
+from orchestrator.core.health.budgets import Budget, BudgetedPod, batch_by_node, check_budgets
 from tests.support import builders
 
 WEB = {"matchLabels": {"app": "web"}}
