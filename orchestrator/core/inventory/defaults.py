@@ -20,7 +20,7 @@ def with_defaults(policy: _Policy, **defaults: object) -> _Policy:
     """Return the policy with these values for the keys that the operator has not set."""
     declared = policy.model_fields_set
     values = dict(policy) | {key: value for key, value in defaults.items() if key not in declared}
-    return policy.model_construct(set(declared), **values)
+    return type(policy).model_construct(set(declared), **values)
 
 
 def default_restart(distribution: str) -> Restart:

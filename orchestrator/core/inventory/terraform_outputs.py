@@ -86,8 +86,12 @@ def _is_group(key: object, value: object) -> bool:
     """Return whether an entry of a map holds several hosts, such as `workers` or `private_ips`, and is not one host."""
     if isinstance(value, Mapping):
         return not any(_is_field(field) and not _is_collection(item) for field, item in value.items())
+    if not isinstance(value, list):
+        return False
     role, stem = role_and_stem(str(key))
-    return isinstance(value, list) and (_is_field(key) or (role is not None and not stem) or str(key).endswith("s"))
+    is_only_a_role = role is not None and not stem
+    is_plural = str(key).endswith("s")
+    return is_only_a_role or is_plural or _is_field(key)
 
 
 def _flatten(value: object) -> list[object]:
@@ -154,7 +158,8 @@ def _as_address(value: object, *, may_be_name: bool) -> str | None:
     try:
         interface = ipaddress.ip_interface(value)
     except ValueError:
-        return value if may_be_name and _DNS_NAME.fullmatch(value) else None
+        is_name = may_be_name and _DNS_NAME.fullmatch(value)
+        return value if is_name else None
     is_subnet = interface.network.num_addresses > 2 and interface.ip == interface.network.network_address
     if is_subnet or interface.ip.is_unspecified:
         return None

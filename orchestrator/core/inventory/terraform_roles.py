@@ -72,8 +72,10 @@ def hosts_in(lists: HostLists, names: Iterable[str]) -> list[DraftHost]:
 def _families(lists: HostLists, role: str) -> dict[Stem, list[str]]:
     names = [name for name in lists if _role(name) == role]
     # Beside addresses, short names are only the hosts' names. And beside `k8s_masters`, `db_masters` is a database.
-    names = [name for name in names if not _has_only_short_names(lists[name])] or names
-    names = [name for name in names if "k8s" in _parse(name)[1]] or names
+    with_addresses = [name for name in names if not _has_only_short_names(lists[name])]
+    names = with_addresses or names
+    of_kubernetes = [name for name in names if "k8s" in _parse(name)[1]]
+    names = of_kubernetes or names
     families: dict[Stem, list[str]] = {}
     for name in names:
         families.setdefault(_parse(name)[1], []).append(name)

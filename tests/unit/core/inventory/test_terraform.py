@@ -3,7 +3,7 @@
 import json
 import re
 import shlex
-from itertools import product
+from itertools import pairwise, product
 
 import pytest
 
@@ -122,7 +122,7 @@ async def test_doubt_is_an_error_whose_commands_work(values, offers, tmp_path):
 
     found = []
     for words in commands:
-        pairs = list(zip(words, words[1:], strict=False))
+        pairs = list(pairwise(words))
         masters = tuple(value for option, value in pairs if option == "--masters")
         workers = tuple(value for option, value in pairs if option == "--workers")
         draft, _ = await draft_from_file(file, "", GroupChoice(masters, workers))
