@@ -1,28 +1,20 @@
-"""Read the files that accompany an Ansible inventory, and run `ansible-inventory`.
-
-These files are `group_vars`, `host_vars` and ansible.cfg.
-"""
+"""Read the files that accompany an Ansible inventory: `group_vars`, `host_vars` and ansible.cfg."""
 
 from __future__ import annotations
 
 import configparser
-import json
 import os
 import re
-import shutil
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_text
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.adapters.user_file import read_file
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory, Variables, as_variables
-from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import UsageError
-from orchestrator.reasons import InvalidValueError, reason_for
 
 _SUFFIXES = ("", ".yml", ".yaml", ".json")
+_LIST_COMMAND = "ansible-inventory --list"
 _QUOTED = re.compile(r""""[^"]*"|'[^']*'""")
 _CONFIG_SETTINGS = {
     "ansible_user": ("defaults", "remote_user", "ANSIBLE_REMOTE_USER"),
@@ -34,37 +26,6 @@ _CONFIG_SETTINGS = {
     "ansible_ssh_extra_args": ("ssh_connection", "ssh_extra_args", "ANSIBLE_SSH_EXTRA_ARGS"),
 }
 """Where the default of each inventory variable is set: (ansible.cfg section, ansible.cfg key, environment variable)."""
-# Without these settings, Ansible runs an executable inventory as a script, and only warns about a partly parsed file.
-_STRICT_ENV = {"ANSIBLE_INVENTORY_ENABLED": "yaml,ini", "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED": "true"}
-
-
-def run_ansible_inventory(path: Path) -> object:
-    """Return the parsed output of `ansible-inventory --list`.
-
-    Return None if Ansible is not installed, if the path is not a regular file, or if the file has a byte order mark
-    or unusual whitespace, which Ansible misreads. Raises ValueError if the command fails, for example because it
-    cannot open a vault.
-    """
-    binary = shutil.which("ansible-inventory")
-    if not binary or not path.is_file():
-        return None
-    argv = [binary, "--list", "--inventory", str(path.absolute())]
-    try:
-        if read_file(path).replace(b"\r\n", b"\n") != read_text(path).encode():
-            return None
-        process = subprocess.run(
-            argv,
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            check=False,
-            timeout=QUERY_S,
-            env=os.environ | _STRICT_ENV,
-        )
-    except (OSError, subprocess.TimeoutExpired) as error:
-        raise InvalidValueError(reason_for(error, "it timed out")) from error
-    if process.returncode != 0:  # do not show stderr: it quotes lines of the files, which may contain passwords
-        raise InvalidValueError(f"exit code {process.returncode}")
-    return json.loads(process.stdout)
 
 
 def add_variable_files(inventory: AnsibleInventory, directory: Path) -> list[str]:
@@ -104,7 +65,7 @@ def _read_variables(path: Path, warnings: list[str]) -> Variables:
         warnings.append(error.message)
         return {}
     if text.startswith(VAULT_MARKER):
-        warnings.append(f"{path}: encrypted with ansible-vault")
+        warnings.append(f"{path}: encrypted with ansible-vault; to use it, convert the output of `{_LIST_COMMAND}`")
         return {}
     document = read_yaml(text, as_ansible=True)
     warnings += [f"{path}: cannot read line {fault.mark.line}" for fault in document.faults[:1]]

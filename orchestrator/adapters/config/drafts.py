@@ -10,11 +10,7 @@ from dataclasses import replace
 from itertools import islice
 from pathlib import Path
 
-from orchestrator.adapters.config.ansible_files import (
-    add_ansible_cfg_defaults,
-    add_variable_files,
-    run_ansible_inventory,
-)
+from orchestrator.adapters.config.ansible_files import add_ansible_cfg_defaults, add_variable_files
 from orchestrator.adapters.config.text_file import resolve_path
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.adapters.templates import read_templates
@@ -31,9 +27,12 @@ from orchestrator.core.text import join_names, one_per_line, shell_line
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import guess_from_ansible
 from orchestrator.errors import UsageError, suggest_external
-from orchestrator.reasons import reason_for
 
 _MAX_OFFERS = 6
+
+
+class UnparsedInventoryError(UsageError):
+    """Our parser cannot read an Ansible inventory. Ansible itself might."""
 
 
 def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Inventory:
@@ -43,7 +42,7 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
     Raises UsageError.
     """
     try:
-        draft, unknown_addresses = read_ansible(path, text, "", use_ansible_inventory=False)
+        draft, unknown_addresses = read_ansible(path, text, "")
     except UnknownMastersError as error:
         raise offer_groups(path, error, ("--from", str(path))) from error
     if unknown_addresses:
@@ -88,35 +87,32 @@ def load_draft(draft: Draft, source: str) -> Inventory:
         raise UsageError(one_per_line(f"cannot create an inventory from {source}", faults)) from error
 
 
-def read_ansible(
-    path: Path, text: str, name: str, *, use_ansible_inventory: bool, choice: GroupChoice | None = None
-) -> tuple[Draft, tuple[str, ...]]:
+def read_ansible(path: Path, text: str, name: str, choice: GroupChoice | None = None) -> tuple[Draft, tuple[str, ...]]:
     """Return the draft for an Ansible inventory, and a message for each host whose address is unknown.
 
-    ``text`` is the content of the file, and ``name`` is the name to give the cluster. With ``use_ansible_inventory``,
-    the output of `ansible-inventory` is preferred. Our own parser still reads the file first, because Ansible does not
-    limit the size of its input. Raises UsageError.
+    ``text`` is the content of the file, and ``name`` is the name to give the cluster. Ansible is never run, so a file
+    reads alike on every laptop. Raises UsageError.
     """
-    data, directory = read_yaml(text, as_ansible=True).data, path.absolute().parent
+    data = read_yaml(text, as_ansible=True).data
+    directory = path.absolute().parent
+    edit_command = suggest_external("${EDITOR:-vi}", str(path))
+    is_listing = isinstance(data, Mapping) and "_meta" in data
     try:
-        groups, ansible_output, warnings = read_groups(text, data), None, []
-        if use_ansible_inventory and not (isinstance(data, Mapping) and "_meta" in data):
-            try:
-                ansible_output = run_ansible_inventory(path)
-            except ValueError as error:
-                reason = reason_for(error, "its output is not JSON")
-                warnings.append(f"values from Ansible's plugins: ansible-inventory failed ({reason})")
-        if ansible_output:
-            groups = read_groups("", ansible_output)
-        else:
-            warnings += add_variable_files(groups, directory)
-        warnings += add_ansible_cfg_defaults(groups, directory)
+        groups = read_groups(text, data)
+    except UsageError as error:
+        error_type = UsageError if is_listing else UnparsedInventoryError
+        raise error_type(f"{path}: {error.message}", edit_command) from error
+    warnings = []
+    if not is_listing:  # `ansible-inventory --list` has read these files, even the encrypted ones
+        warnings += add_variable_files(groups, directory)
+    warnings += add_ansible_cfg_defaults(groups, directory)
+    try:
         distribution, guess = guess_from_ansible(groups)
         draft, unknown_addresses = draft_from_ansible(groups, name, distribution, choice)
     except UnknownMastersError:
         raise
     except UsageError as error:
-        raise UsageError(f"{path}: {error.message}", suggest_external("${EDITOR:-vi}", str(path))) from error
+        raise UsageError(f"{path}: {error.message}", edit_command) from error
     draft = replace(draft, guess=guess, left_out=(*draft.left_out, *warnings))
     return with_absolute_paths(draft, directory), unknown_addresses
 

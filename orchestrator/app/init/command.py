@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
 
-from orchestrator.adapters.config.drafts import offer_groups, read_ansible, with_absolute_paths
+from orchestrator.adapters.config.drafts import UnparsedInventoryError, offer_groups, read_ansible, with_absolute_paths
 from orchestrator.adapters.config.inventory_file import no_hosts_error, read_and_detect_format, unused_name
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
@@ -19,19 +19,20 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.hosts.api_calls import ApiRequest
 from orchestrator.core.inventory.ansible_roles import GroupChoice, UnknownMastersError
 from orchestrator.core.inventory.converters import draft_from_nodes, draft_from_terraform
-from orchestrator.core.inventory.document import faults_error
+from orchestrator.core.inventory.document import MarkedDocument, faults_error
 from orchestrator.core.inventory.draft import (
     Draft,
     distinctive_name,
     render_draft,
     to_valid_name,
 )
-from orchestrator.core.inventory.file_kinds import HostFileKind
+from orchestrator.core.inventory.file_kinds import HostFileKind, is_dynamic_inventory
 from orchestrator.core.inventory.values import parse_login
 from orchestrator.core.report.init_result import InitResult
+from orchestrator.core.text import shell_line
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
-from orchestrator.errors import UnreachableError, UsageError, suggest_retry
+from orchestrator.errors import NextStep, UnreachableError, UsageError, suggest_retry
 
 _GROUPS_NEED_FILE = "--masters and --workers need --from with an Ansible inventory or Terraform's output"
 
@@ -102,10 +103,13 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
     ``name`` is the cluster's name, and may be empty. If the file is a kubeconfig, the hosts are the Nodes that its API
     server lists. Raises UsageError or UnreachableError.
     """
-    text, document, kind = read_and_detect_format(path)
+    text, document, kind = _read_static_file(path)
     match kind:
         case HostFileKind.ANSIBLE:
-            return read_ansible(path, text, name, use_ansible_inventory=True, choice=groups)
+            try:
+                return read_ansible(path, text, name, groups)
+            except UnparsedInventoryError as error:
+                raise _offer_listing(path, error.message) from error
         case HostFileKind.TERRAFORM:
             draft = draft_from_terraform(cast(Mapping[str, Any], document.data), name, DEFAULT_DISTRIBUTION, groups)
             return with_absolute_paths(draft, path.parent), ()
@@ -120,6 +124,27 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
         case _:
             formats = "an Ansible inventory, a kubeconfig, or the JSON of `ansible-inventory` or `terraform output`"
             raise no_hosts_error(f"{path} does not list any hosts (expected {formats})")
+
+
+def _read_static_file(path: Path) -> tuple[str, MarkedDocument, HostFileKind | None]:
+    if os.path.isdir(path):  # noqa: PTH112 - never raises
+        raise _offer_listing(path, f"{path} is a directory")
+    text, document, kind = read_and_detect_format(path)
+    if is_dynamic_inventory(text, document.data):
+        raise _offer_listing(path, f"{path} is a program, or the settings of an inventory plugin")
+    return text, document, kind
+
+
+def _offer_listing(path: Path, problem: str) -> UsageError:
+    """Return an error whose command lets Ansible read the inventory, and converts its output."""
+    # Beside the inventory, relative paths of keys keep their meaning.
+    listing = unused_name(path.parent / f"{path.stem or 'inventory'}.json")
+    # By default, Ansible only warns about a mistake, and lists the hosts that it has read until then.
+    program = "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED=true ansible-inventory"
+    arguments = shell_line(("--list", "-i", str(path), "--output", listing))
+    step = NextStep("program", program, commands=(arguments,), then=(suggest_retry(from_=listing),))
+    advice = f"If Ansible can read it, convert its output. Then delete {listing}, which may contain passwords."
+    return UsageError(f"{problem}\n  {advice}", step)
 
 
 async def _draft_from_api(kubeconfig: Path, name: str) -> Draft:

@@ -73,6 +73,11 @@ def is_ansible(text: str, data: object) -> bool:
     return any(as_mapping(group).keys() & {"hosts", "children"} for group in data.values())
 
 
+def is_dynamic_inventory(text: str, data: object) -> bool:
+    """Return whether a file is a script or a plugin's settings, from which only Ansible can get the hosts."""
+    return text.startswith("#!/") or isinstance(as_mapping(data).get("plugin"), str)
+
+
 def _is_native_group(group: object) -> bool:
     """Return whether a group uses syntax of an orchestrator inventory that Ansible would reject or misread."""
     hosts = as_mapping(group).get("hosts")

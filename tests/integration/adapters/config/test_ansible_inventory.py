@@ -1,4 +1,4 @@
-"""`init --from` reads an Ansible inventory the same way with and without `ansible-inventory`."""
+"""`init --from` reads an Ansible inventory as `ansible-inventory` does."""
 
 from __future__ import annotations
 
@@ -122,29 +122,30 @@ def write_files(directory: Path, files: dict[str, str]) -> Path:
 
 @pytest.mark.parametrize("files", CASES.values(), ids=CASES)
 @pytest.mark.full
-def test_fallback_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> None:
+def test_parser_agrees_with_ansible(files: dict[str, str], tmp_path: Path) -> None:
     file = write_files(tmp_path, files)
-    text, listed = files[file.name], ansible_files.run_ansible_inventory(file)
-    assert listed
-    from_ansible, from_fallback = read_groups("", listed), read_groups(text, read_yaml(text, as_ansible=True).data)
-    assert ansible_files.add_variable_files(from_fallback, tmp_path) == []
+    text = files[file.name]
+    listed = json.loads(subprocess.check_output(["ansible-inventory", "--list", "-i", file], stdin=subprocess.DEVNULL))
+    from_ansible, from_parser = read_groups("", listed), read_groups(text, read_yaml(text, as_ansible=True).data)
+    assert ansible_files.add_variable_files(from_parser, tmp_path) == []
     for name in from_ansible.groups.keys() - {"all", "ungrouped"}:
-        assert from_fallback.members(name) == from_ansible.members(name)
-    assert from_fallback.hosts.keys() == from_ansible.hosts.keys()
-    assert draft_from_ansible(from_fallback, "", "kubeadm") == draft_from_ansible(from_ansible, "", "kubeadm")
-    assert guess_from_ansible(from_fallback) == guess_from_ansible(from_ansible)
+        assert from_parser.members(name) == from_ansible.members(name)
+    assert from_parser.hosts.keys() == from_ansible.hosts.keys()
+    assert draft_from_ansible(from_parser, "", "kubeadm") == draft_from_ansible(from_ansible, "", "kubeadm")
+    assert guess_from_ansible(from_parser) == guess_from_ansible(from_ansible)
 
 
-def test_fallback_is_used_when_ansible_fails(tmp_path: Path) -> None:
+def test_encrypted_file_is_listed_as_ignored(tmp_path: Path) -> None:
     files = {
         "hosts": "[etcd]\nm1\n",
         "group_vars/all": "$ANSIBLE_VAULT;1.1;AES256\n6162\n",
         "host_vars/m1": "ansible_host: a",
     }
-    draft, _ = read_ansible(write_files(tmp_path, files), files["hosts"], "", use_ansible_inventory=True)
+    draft, _ = read_ansible(write_files(tmp_path, files), files["hosts"], "")
     assert draft.masters == (DraftHost("m1", "a"),)
-    assert "ansible-inventory failed" in draft.left_out[0]
-    assert draft.left_out[1] == f"{tmp_path}/group_vars/all: encrypted with ansible-vault"
+    (note,) = draft.left_out
+    assert note.startswith(f"{tmp_path}/group_vars/all: encrypted with ansible-vault")
+    assert "ansible-inventory --list" in note
 
 
 def test_ansible_cfg_supplies_defaults(tmp_path: Path) -> None:
@@ -160,6 +161,33 @@ def test_ansible_cfg_supplies_defaults(tmp_path: Path) -> None:
 def run_init(directory: Path, *args: str) -> subprocess.CompletedProcess[str]:
     argv = [sys.executable, "-m", "orchestrator", "init", "--from", "hosts", *args]
     return subprocess.run(argv, cwd=directory, capture_output=True, text=True, check=False)
+
+
+SCRIPT = """#!/bin/sh
+echo '{"etcd": {"hosts": ["m1"]}, "_meta": {"hostvars": {"m1": {"ansible_host": "127.0.0.1"}}}}'
+"""
+
+
+@pytest.mark.parametrize(
+    ("files", "is_readable"),
+    [
+        ({"hosts": SCRIPT}, True),
+        pytest.param({"hosts/a": "[etcd]\nm1 ansible_host=127.0.0.1\n"}, True, marks=pytest.mark.full),
+        pytest.param({"hosts": "[etcd]\nm1\nm2 mistake\n"}, False, marks=pytest.mark.full),
+    ],
+)
+def test_what_only_ansible_can_read_gets_its_command(files: dict[str, str], is_readable: bool, tmp_path: Path) -> None:
+    file = write_files(tmp_path, files)
+    if file.read_text() == SCRIPT:
+        file.chmod(0o755)
+    refused = run_init(tmp_path, "-o", "prod.yml")
+    assert refused.returncode == 64
+
+    command = refused.stderr.rpartition("next: ")[2]
+    subprocess.run(command, shell=True, cwd=tmp_path, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    assert (tmp_path / "prod.yml").exists() == is_readable
+    if is_readable:
+        assert [host.address for host in load_inventory(tmp_path / "prod.yml").masters] == ["127.0.0.1"]
 
 
 def test_init_reports_its_choices_and_writes_only_valid_inventory(tmp_path: Path) -> None:
