@@ -1,17 +1,12 @@
 """Read hand-written text files in the encodings that editors and shells produce."""
 
+import json
 import os
 import re
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
-from orchestrator.adapters.user_file import (
-    MAX_FILE_BYTES,
-    MAX_GENERATED_BYTES,
-    FileTooLargeError,
-    detect_encoding,
-    read_file,
-)
+from orchestrator.adapters.user_file import MAX_FILE_BYTES, MAX_GENERATED_BYTES, FileTooLargeError, read_file
 from orchestrator.core.inventory.document import Fault, Mark, faults_error
 from orchestrator.errors import UsageError, suggest_external
 
@@ -46,15 +41,13 @@ def decode_text(content: bytes, errors: str = "replace") -> str:
 
     A file that was concatenated from several others can contain more than one byte order mark.
     """
-    return content.decode(detect_encoding(content), errors).replace("\ufeff", "")
+    encoding = json.detect_encoding(content)  # one of the UTFs, for any text; it guesses no code page
+    return content.decode(encoding, errors).replace("\ufeff", "")
 
 
-def as_plain_utf8(content: bytes) -> bytes:
-    """Convert text from an editor's or a shell's encoding, for a parser that takes bytes. Binary content is kept."""
-    try:
-        return decode_text(content, "strict").replace("\r\n", "\n").encode()
-    except UnicodeDecodeError:
-        return content
+def as_plain_utf8(content: bytes, errors: str = "replace") -> bytes:
+    """Convert text from an editor's or a shell's encoding, for a parser that takes bytes."""
+    return decode_text(content, errors).replace("\r\n", "\n").encode()
 
 
 def read_lines(path: Path) -> list[str]:

@@ -41,9 +41,12 @@ def save_output(path: Path, text: str, description: str) -> None:
 def read_plan(path: Path) -> Plan:
     """Read a saved plan. Raises UsageError."""
     try:
-        return parse_plan(as_plain_utf8(read_file(path, MAX_SAVED_PLAN_BYTES)))
+        return parse_plan(as_plain_utf8(read_file(path, MAX_SAVED_PLAN_BYTES), "strict"))
     except OSError as error:
         raise UsageError(f"cannot read the plan {path}: {error.strerror}", suggest_listing(path)) from error
+    except UnicodeDecodeError as error:
+        text = f"{path} is not a plan that can be read: it is not text in UTF-8 or UTF-16; make a new one"
+        raise UsageError(text, suggest_external("orchestrator", "plan", "--help")) from error
     except NewerFormatError as error:
         raise UsageError(f"the plan {path} is {error}") from error
     except FormatError as error:

@@ -72,6 +72,15 @@ def test_plan_and_ssh_key_survive_powershell(tmp_path: Path, encoding: str) -> N
     assert asyncssh.import_private_key(read_key_file(file)) == key
 
 
+def test_code_page_is_not_guessed(tmp_path: Path) -> None:
+    file = tmp_path / "file"
+    key = asyncssh.generate_private_key("ssh-ed25519")
+    file.write_text(f"Zürich\n{key.export_private_key().decode()}", "latin-1")
+    assert asyncssh.import_private_key(read_key_file(file)) == key
+    with pytest.raises(UsageError, match="not text in UTF-8 or UTF-16"):
+        read_plan(file)
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 def test_first_line_is_read_from_a_pipe_that_stays_open(encoding: str) -> None:
     reader, writer = os.pipe()
