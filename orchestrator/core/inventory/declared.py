@@ -219,8 +219,7 @@ class PodPolicy(Frozen):
     park: Boolean = Field(
         True,
         description="Whether a restored pod is parked (kept Pending) until its replacement pod has terminated. "
-        "If false, replacement pods stop during the outage. False also turns off the protection of PVs, disk "
-        "attachments and database primaries, unless you pass `--protect`. The revision bump is not affected.",
+        "If false, replacement pods stop during the outage.",
     )
     stop_for_volumes: Boolean = Field(
         False,
