@@ -32,7 +32,7 @@ from orchestrator.core.report.init_result import InitResult
 from orchestrator.core.text import shell_line
 from orchestrator.distros import DISTROS
 from orchestrator.distros.recognition import DEFAULT_DISTRIBUTION, guess_from_labels
-from orchestrator.errors import NextStep, UnreachableError, UsageError, suggest_retry
+from orchestrator.errors import UnreachableError, UsageError, suggest_external, suggest_retry
 
 _GROUPS_NEED_FILE = "--masters and --workers need --from with an Ansible inventory or Terraform's output"
 
@@ -142,7 +142,7 @@ def _offer_listing(path: Path, problem: str) -> UsageError:
     # By default, Ansible only warns about a mistake, and lists the hosts that it has read until then.
     program = "ANSIBLE_INVENTORY_ANY_UNPARSED_IS_FAILED=true ansible-inventory"
     arguments = shell_line(("--list", "-i", str(path), "--output", listing))
-    step = NextStep("program", program, commands=(arguments,), then=(suggest_retry(from_=listing),))
+    step = replace(suggest_external(program), commands=(arguments,), then=(suggest_retry(from_=listing),))
     advice = f"If Ansible can read it, convert its output. Then delete {listing}, which may contain passwords."
     return UsageError(f"{problem}\n  {advice}", step)
 

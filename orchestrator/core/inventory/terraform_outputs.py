@@ -147,8 +147,11 @@ def _address_fields(fields: Fields) -> Iterator[tuple[str, str]]:
 
 
 def _first_text(fields: Fields, names: Sequence[str]) -> str:
-    texts = (fields.get(name) for name in names)
-    return next((text for text in texts if isinstance(text, str) and text), "")
+    for name in names:
+        text = fields.get(name)
+        if isinstance(text, str) and text:
+            return text
+    return ""
 
 
 def _as_address(value: object, *, may_be_name: bool) -> str | None:
