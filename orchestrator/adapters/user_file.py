@@ -3,9 +3,9 @@
 A path may name a pipe or an endless device, which has no size to check beforehand.
 """
 
-import codecs
 import errno
 import io
+import json
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
@@ -35,22 +35,11 @@ def read_first_line(path: Path, max_characters: int) -> str:
     """Return a file's first line, with U+FFFD for invalid bytes. A pipe need not be closed. Raises OSError."""
     with path.open("rb") as file:
         # The line's end is looked for after decoding, because in UTF-16 many characters contain the byte of LF.
-        text = io.TextIOWrapper(file, detect_encoding(file.peek()), errors="replace")
+        text = io.TextIOWrapper(file, json.detect_encoding(file.peek()), errors="replace")
         line = text.readline(max_characters + 1).removesuffix("\n")
     if len(line) > max_characters:
         raise FileTooLargeError(errno.EFBIG, f"it exceeds the limit of {max_characters} characters", str(path))
     return line.replace("\ufeff", "")
-
-
-def detect_encoding(content: bytes) -> str:
-    """Return the name of the codec that the content's byte order mark stands for, or else that of UTF-8."""
-    if content.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):  # the first of these begins like UTF-16's
-        return "utf-32"
-    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    if content.startswith(codecs.BOM_UTF8):
-        return "utf-8-sig"
-    return "utf-8"
 
 
 def refuse_oversized(path: Path) -> None:

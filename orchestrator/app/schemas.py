@@ -7,7 +7,6 @@ from functools import partial
 from typing import Any
 
 from pydantic import BaseModel
-from pydantic.json_schema import GenerateJsonSchema
 
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.inspection import Inspection, VerificationDocument
@@ -67,45 +66,6 @@ DOCUMENTS: dict[str, type[Document]] = {
 }
 """Every document that a command prints, by its ``kind``."""
 
-PUBLISHED_NAMES = {
-    "ApiCheckResult": "Served",
-    "ApiServerResponses": "ApiAnswers",
-    "AttemptRecord": "Attempt",
-    "BackupMetadata": "BackupFacts",
-    "ClusterVerdict": "Verdict",
-    "EncodedFile": "PackedFile",
-    "Evaluator": "Judge",
-    "ExpectedState": "Expected",
-    "NewMasterSettings": "Newcomer",
-    "PredictedIds": "Ids",
-    "ProgressState": "State",
-    "Pvc": "VolumeClaim",
-    "Query": "Look",
-    "RecoveryAction": "Fate",
-    "ReplacementPod": "Rival",
-    "ReportTable": "Table",
-    "RunLock": "Claim",
-    "SnapshotComparison": "Comparison",
-    "StaleObject": "Stale",
-    "StepRecord": "Step",
-    "StoreFingerprint": "Content",
-    "StoredArchive": "Archived",
-    "SuggestedCommand": "WayOn",
-    "TransferCompression": "Packing",
-    "WalPosition": "LogOf",
-}
-"""The published name of each schema definition, by class name, for the classes whose own name differs.
-
-The published names must not change, because users' tools may refer to them.
-"""
-
-
-class _PublishedSchema(GenerateJsonSchema):
-    """Generates schemas whose definitions have their published names."""
-
-    def normalize_name(self, name: str) -> str:
-        return PUBLISHED_NAMES.get(name) or super().normalize_name(name)
-
 
 def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
     """Return a mapping from each schema's name to a function that builds the schema."""
@@ -118,7 +78,7 @@ def schemas() -> dict[str, Callable[[], dict[str, Any]]]:
 
 
 def _output_schema(name: str, model: type[BaseModel]) -> dict[str, Any]:
-    schema = model.model_json_schema(mode="serialization", schema_generator=_PublishedSchema)
+    schema = model.model_json_schema(mode="serialization")
     if name in KINDS_WITH_ERROR_KEYS:
         failure = ErrorDocument.model_json_schema(mode="serialization")
         schema["properties"] = failure["properties"] | schema["properties"]
@@ -126,9 +86,6 @@ def _output_schema(name: str, model: type[BaseModel]) -> dict[str, Any]:
     if model is Plan:
         description = "Only for a large cluster: a copy of the plan, compressed with xz and encoded in base64."
         schema["properties"][PACKED_KEY] = {"type": "string", "description": description}
-    definitions = schema.get("$defs", {})
-    for published in definitions.keys() & PUBLISHED_NAMES.values():
-        definitions[published]["title"] = published
-    if "Inventory" in definitions:
+    if "Inventory" in schema.get("$defs", {}):
         schema = with_distribution_names(DISTROS, schema)
     return {**DIALECT, **schema, "title": f"orchestrator {name}"}

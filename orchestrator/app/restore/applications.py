@@ -105,6 +105,7 @@ async def _gather_forecast_input(
     policies = cluster.inventory.policies
     master_count = len(masters) + len(cluster.inventory.left_out)
     lost_hosts = (*cluster.inventory.skipped, *cluster.inventory.left_out)
+    lost_hosts += cluster.inventory.hosts_with_role(Role.RESET)
     request = checked.prepared.request
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.

@@ -29,6 +29,7 @@ from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.checks.snapshot import check_other_machines
+from orchestrator.core.cost.api_servers import without_staying_api_servers
 from orchestrator.core.cost.cloud import with_cloud_changes
 from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
@@ -144,6 +145,7 @@ async def plan_forecast(
     kept = kept_keys(writes, effects.placement, checked.scan.outlines)
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
+    cost = without_staying_api_servers(cost, cluster.inventory, facts_by_host)
     inputs = _PlanInputs(sent, bump, forecast.relay, pods, cost, effects, findings)
     plan = _plan_restore(cluster, checked, inputs, run)
     if checked.predecessor:

@@ -112,6 +112,7 @@ class ResultDocument(Document):
         hosts_file_kept: The masters whose hosts file still contains the lines that the run added.
         report: The path of the run's HTML report on this laptop.
         peer_settings: After the `join` of an empty machine, how its settings compare with another master's, in words.
+        unready_pods: After `restart-workers`, why a worker's pods are not confirmed to be ready, by host.
         static_pods: After a rebuild, the hosts on which a static pod does not run, each with a description.
         healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
         applications: Which workloads are ready after a restore or a rollback, and which webhooks reject writes.
@@ -138,6 +139,7 @@ class ResultDocument(Document):
     evidence: Evidence | None
     api: ApiCheckResult | None
     old_pods: dict[str, tuple[str, ...]]
+    unready_pods: dict[str, str]
     failed_workers: tuple[str, ...]
     unstopped_hosts: tuple[str, ...] = ()
     unreleased_hosts: tuple[str, ...] = ()

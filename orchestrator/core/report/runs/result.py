@@ -38,6 +38,7 @@ from orchestrator.core.report.runs.api_check import api_check_lines
 from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.runs.evidence import describe_alarms
 from orchestrator.core.report.runs.health import describe_problems, health_lines, investigate, listed_workloads
+from orchestrator.core.report.runs.workers import worker_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
@@ -108,6 +109,8 @@ class CompletedRun(Summary, Suggesting):
         verdict = _verdict(self.plan, self.result, self.late_masters)
         if count := len(self.result.parked_pods):
             verdict += f"; {pluralize(count, 'pod is', 'pods are')} still parked"
+        if self.result.unready_pods:
+            verdict += "; but some of their pods are not confirmed to be ready"
         if self.static_pods:
             verdict += f"; some static pods are not running on {join_names(sorted(self.static_pods))}"
         if self.health and (problems := describe_problems(self.health)):
@@ -182,6 +185,7 @@ class CompletedRun(Summary, Suggesting):
             )
         if plan.phase(PhaseName.WORKERS):
             lines.append(("workers", _describe_workers(plan, result)))
+        lines += worker_lines(plan, result)
         lines += _missed_host_lines(result)
         old_pods = [f"{host}: {', '.join(truncate_list(names))}" for host, names in result.old_pods.items()]
         lines += [("old pods", text) for text in truncate_list(old_pods)]
@@ -230,6 +234,7 @@ class CompletedRun(Summary, Suggesting):
             evidence=self.evidence,
             api=self.served,
             old_pods=dict(result.old_pods),
+            unready_pods=dict(result.unready_pods),
             failed_workers=result.failed_workers,
             unstopped_hosts=result.unstopped_hosts,
             unreleased_hosts=result.unreleased_hosts,
