@@ -73,6 +73,7 @@ def _input_without_live_objects(
     policies = cluster.inventory.policies
     master_count = len(checked.masters) + len(cluster.inventory.left_out)
     lost_hosts = (*cluster.inventory.skipped, *cluster.inventory.left_out)
+    lost_hosts += cluster.inventory.hosts_with_role(Role.RESET)
     move = checked.prepared.move
     # A new machine may take the name of a Node that the run deletes.
     replaced_masters = set(move.gone_nodes if move else ()).difference(host.node for host in cluster.inventory.hosts)

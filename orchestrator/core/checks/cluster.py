@@ -1,4 +1,4 @@
-"""Checks of the cluster as a whole: its policies, its lost masters and its peer addresses."""
+"""Checks of the cluster as a whole: its Nodes, its lost masters and its peer addresses."""
 
 from __future__ import annotations
 
@@ -20,17 +20,6 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import agree, join_names, pluralize, shell_line
-
-
-def check_policies(inventory: Inventory) -> Iterator[Finding]:
-    """Block if the inventory lacks a policy that only the operator can choose."""
-    if inventory.policies.volumes is None:
-        yield block(
-            Check.VOLUMES_POLICY,
-            "",
-            "`policies.volumes` is not set: an etcd snapshot does not contain persistent volumes",
-            "set `policies.volumes` in the inventory: pause (restore them while the run waits), none, or a hook",
-        )
 
 
 def check_unlisted_nodes(
@@ -86,6 +75,24 @@ def stranger_finding(facts: HostFacts) -> Finding:
     reason = "it has no kubelet" if facts.kubelet.is_absent else "its kubelet trusts none of this cluster's CAs"
     remedy = "another machine may have got its address: correct or remove its entry in the inventory"
     return warn(Check.WORKER_SKIPPED, facts.host, f"skipped, because {reason}", remedy)
+
+
+def reset_worker_finding(facts: HostFacts, distribution: str) -> Finding:
+    what = "skipped, because its kubelet has no kubeconfig, as after `kubeadm reset`"
+    if facts.kubelet.running_on:
+        what += "; reboot it, because containers of its old pods still run"
+    return warn(Check.WORKER_SKIPPED, facts.host, what, rejoin_advice(distribution))
+
+
+def rejoin_advice(distribution: str) -> str:
+    """Say how to join a worker that was reset. kubeadm refuses while a Node of that name is Ready."""
+    if distribution != "kubeadm":
+        return "to join it again, repeat its installation; or else remove it from the inventory"
+    return (
+        "to join it again once the API is up and its Node is not Ready, run "
+        "`kubeadm token create --print-join-command` on a master, and the printed command on this worker; "
+        "or else remove it from the inventory"
+    )
 
 
 def with_departed_workers(findings: Iterable[Finding], inventory: Inventory) -> Iterator[Finding]:

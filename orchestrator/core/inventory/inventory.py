@@ -10,7 +10,8 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Any, Literal, Self
 
-from orchestrator.core.inventory.declared import Policies, Restart, Settings
+from orchestrator.core.inventory.declared import Policies, Restart, Settings, WorkerPolicy
+from orchestrator.core.inventory.defaults import one_at_a_time
 from orchestrator.core.inventory.document import did_you_mean
 from orchestrator.core.inventory.values import (
     Address,
@@ -26,8 +27,9 @@ class Role(StrEnum):
 
     A `master` has an etcd member, and an `api` host has an API server but no etcd member. A `bastion` is an SSH jump
     host. If the operator excludes a host with `--without`, a master gets the role `left-out` and a worker `skipped`.
-    A command itself passes over a worker that is `departed` (silent, and its Node has left), or whose address leads to
-    a `stranger` (a machine without a kubelet of this cluster).
+    A command itself passes over a worker that is `departed` (silent, and its Node has left) or `reset` (its kubelet has
+    no kubeconfig, and it runs no pods), or whose address leads to a `stranger` (a machine without a kubelet of this
+    cluster).
     """
 
     MASTER = "master"
@@ -38,9 +40,11 @@ class Role(StrEnum):
     API = "api"
     DEPARTED = "departed"
     STRANGER = "stranger"
+    RESET = "reset"
 
 
-UNCONTACTED_ROLES = (Role.SKIPPED, Role.DEPARTED, Role.STRANGER)
+PASSED_OVER_ROLES = (Role.DEPARTED, Role.STRANGER, Role.RESET)
+UNCONTACTED_ROLES = (Role.SKIPPED, *PASSED_OVER_ROLES)
 _NO_NODE = "NONE"
 """A stranger's ``node``. No Node has capitals, so one with the host's name counts as missing from the inventory."""
 
@@ -126,10 +130,10 @@ class Inventory(Frozen):
     @property
     def passed_over(self) -> tuple[Host, ...]:
         """The workers that are skipped without `--without`."""
-        return (*self.hosts_with_role(Role.DEPARTED), *self.hosts_with_role(Role.STRANGER))
+        return tuple(host for role in PASSED_OVER_ROLES for host in self.hosts_with_role(role))
 
     def pass_over(self, roles: Mapping[str, Role]) -> Self:
-        """Return a copy in which these workers are `departed` or a `stranger`."""
+        """Return a copy in which these workers have these roles, and are no longer contacted."""
         hosts = dict(self._by_name)
         for name, role in roles.items():
             node = _NO_NODE if role is Role.STRANGER else hosts[name].node
@@ -178,6 +182,9 @@ class Inventory(Frozen):
     def with_restart(self, restart: Restart) -> Self:
         """Return a copy whose policy for restarting the workers is ``restart``."""
         workers = self.policies.workers.model_copy(update={"restart": restart})
+        return self.with_worker_policy(workers if restart.is_kubelet_only else one_at_a_time(workers))
+
+    def with_worker_policy(self, workers: WorkerPolicy) -> Self:
         return self.model_copy(update={"policies": self.policies.model_copy(update={"workers": workers})})
 
     @property

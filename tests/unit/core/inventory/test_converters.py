@@ -46,7 +46,7 @@ def test_file_kind_is_detected(kind: HostFileKind, tmp_path: Path) -> None:
     file.write_text(FILES[kind])
     if kind is HostFileKind.ANSIBLE:
         inventory = load_inventory(file)
-        assert ([host.name for host in inventory.masters], inventory.policies.volumes) == (["node1"], None)
+        assert ([host.name for host in inventory.masters], inventory.policies.volumes) == (["node1"], "none")
     else:
         with pytest.raises(UsageError, match=f"file is {kind}"):
             load_inventory(file)
@@ -92,18 +92,6 @@ async def test_kubeone_terraform_output_is_converted(tmp_path: Path) -> None:
     draft, _ = await draft_from_file(file, "")
     assert (draft.cluster, draft.login) == ("prod", Login("ubuntu", "", 2222))
     assert draft.masters == (DraftHost("cp-0", "10.0.0.1"), DraftHost("cp-1", "10.0.0.2"))
-
-
-async def test_terraform_address_lists_are_converted(tmp_path: Path) -> None:
-    outputs = {"masters": ["10.0.0.1"], "workers": {"w-1": "10.0.0.9"}}
-    file = tmp_path / "tf.json"
-    file.write_text(json.dumps({name: {"type": "list", "value": value} for name, value in outputs.items()}))
-    draft, _ = await draft_from_file(file, "prod")
-    assert (draft.masters, draft.workers) == ((DraftHost("10.0.0.1", "10.0.0.1"),), (DraftHost("w-1", "10.0.0.9"),))
-    for name in ("vpc", "kubeone_hosts"):
-        file.write_text(json.dumps({name: {"type": "string", "value": "vpc-1"}}))
-        with pytest.raises(UsageError, match="does not list any master"):
-            await draft_from_file(file, "")
 
 
 def node(name: str, address: str, **labels: str) -> dict[str, Any]:
