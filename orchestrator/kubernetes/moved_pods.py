@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from typing import Any
 
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, METADATA, PROTOBUF_PREFIX, open_envelope, read_document
@@ -16,6 +17,7 @@ _TOKEN_VOLUME = re.compile(rb"kube-api-access-[a-z0-9]{5}")
 _PLACE_LABEL = re.compile(r"topology\.kubernetes\.io/.*|apps\.kubernetes\.io/pod-index")
 """Newer releases of Kubernetes add these to each pod."""
 _MANAGED_FIELDS = 17  # of ObjectMeta
+_MANAGER = 1  # of ManagedFieldsEntry
 _FIELDS_V1 = 7  # of ManagedFieldsEntry
 
 
@@ -34,10 +36,17 @@ def has_same_spec(older: bytes, newer: bytes) -> bool:
         return False
     # An operator keeps its state in a stateful pod's annotations, and a needless restart costs most there.
     is_stateful = any(owner.kind == "StatefulSet" for owner in new.ownerReferences)
-    for part in ("labels",) if is_stateful else ("labels", "annotations"):
+    for part in ("labels", "annotations"):
         differences = as_mapping(getattr(old, part)).items() ^ as_mapping(getattr(new, part)).items()
         changed = {key for key, _ in differences if not _PLACE_LABEL.fullmatch(key)}
-        if changed and not changed <= {*_set_by_others(older, part), *_set_by_others(newer, part)}:
+        if not changed:
+            continue
+        set_on_newer = list(_set_by_others(newer, part))
+        if any(key in changed and manager.startswith("kubectl") for key, manager in set_on_newer):
+            return False  # a person's edit, which the restore reverts
+        if is_stateful and part == "annotations":
+            continue
+        if not changed <= {key for key, _ in (*_set_by_others(older, part), *set_on_newer)}:
             return False
     return True
 
@@ -58,20 +67,25 @@ def _owners(metadata: Outline) -> list[str]:
     return [owner.uid for owner in metadata.ownerReferences if owner.controller]
 
 
-def _set_by_others(pod: bytes, part: str) -> Iterator[str]:
-    """Yield the labels or annotations of another manager than the pod's controller, such as a database's role.
+def _set_by_others(pod: bytes, part: str) -> Iterator[tuple[str, str]]:
+    """Yield each label or annotation of another manager than the pod's controller, with that manager.
 
-    What a webhook sets has no manager.
+    An example is a database's role. What a webhook sets has no manager.
     """
-    if pod.startswith(PROTOBUF_PREFIX):
-        metadata = wire.fields(wire.nested(open_envelope(pod)[1], METADATA.number))
-        entries = [entry for number, entry in metadata if number == _MANAGED_FIELDS and isinstance(entry, memoryview)]
-        owned = [json.loads(wire.text(wire.nested(entry, _FIELDS_V1), 1) or "{}") for entry in entries]
-    else:
-        owned = [entry.get("fieldsV1", {}) for entry in read_document(pod)["metadata"].get("managedFields", ())]
-    for fields in (entry.get("f:metadata", {}) for entry in owned):
+    for manager, owned in _managed_fields(pod):
+        fields = owned.get("f:metadata", {})
         if "f:ownerReferences" not in fields:
-            yield from (key.removeprefix("f:") for key in fields.get(f"f:{part}", ()))
+            yield from ((key.removeprefix("f:"), manager) for key in fields.get(f"f:{part}", ()))
+
+
+def _managed_fields(pod: bytes) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    if not pod.startswith(PROTOBUF_PREFIX):
+        for document in read_document(pod)["metadata"].get("managedFields", ()):
+            yield document.get("manager", ""), document.get("fieldsV1", {})
+        return
+    for number, entry in wire.fields(wire.nested(open_envelope(pod)[1], METADATA.number)):
+        if number == _MANAGED_FIELDS and isinstance(entry, memoryview):
+            yield wire.text(entry, _MANAGER), json.loads(wire.text(wire.nested(entry, _FIELDS_V1), 1) or "{}")
 
 
 def _spec(pod: bytes, dropped: list[str]) -> bytes:

@@ -1,36 +1,32 @@
-"""Kept pods and returning pods both bypass the scheduler. Find the kept ones that must make way."""
+"""Kept pods and returning pods both bypass the scheduler. Find the kept ones that must make way.
+
+Two of the scheduler's placements are never mixed. A mix can break a required affinity, anti-affinity or spread, and
+nothing would repair that. So instead of imitating the scheduler, give up moved pods:
+
+    a rule selects                  and a pod returns           then these do not stay
+    only its own workload's pods    of that workload            the workload's moved pods
+    other pods too                  in the rule's namespaces    those, and the moved pods that the rule selects
+
+A Node must also have room for all its pods.
+"""
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping
-from functools import cache, cached_property
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import NamedTuple
 
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.successors import vacated_places, workload_of
 from orchestrator.kubernetes.demands import HOST_PORT, amounts, demands
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline, as_mapping, as_selector
+from orchestrator.kubernetes.outlines import as_mapping, is_terminating
 from orchestrator.kubernetes.parked_pods import has_ended
+from orchestrator.kubernetes.scheduling import PodRule, required_rules
 from orchestrator.kubernetes.selectors import selects
 
-
-class _Resident(NamedTuple):
-    """``rules`` are the terms of its required anti-affinity."""
-
-    name: str
-    node: str
-    labels: Mapping[str, str]
-    rules: Iterable[Outline]
-
-    def repels(self, other: _Resident, topology_key: str) -> bool:
-        for rule in self.rules:
-            namespaces = rule.namespaces or [self.name.partition("/")[0]]
-            is_in_scope = rule.HasField("namespaceSelector") or other.name.partition("/")[0] in namespaces
-            is_selected = selects(as_selector(rule.labelSelector), other.labels)
-            if rule.topologyKey == topology_key and is_in_scope and is_selected:
-                return True
-        return False
+_Workload = tuple[str, str]
 
 
 def without_crowding(
@@ -39,59 +35,163 @@ def without_crowding(
     kept: Mapping[str, str | None],
 ) -> dict[str, str | None]:
     """``kept`` has the predecessor of each pod. That returns if its successor makes way, and may displace another."""
-    snapshot = forecast_input.snapshot
     staying = dict(kept)
-    residents = list(_residents(live, staying))
-    gone = set(forecast_input.gone_pods()).difference(staying.values())
-    returning = list(_returning(forecast_input, sorted(gone)))
-    keys = {rule.topologyKey for pod in (*residents, *returning) for rule in pod.rules}
-
-    @cache
-    def domains(node: str) -> set[tuple[str, str]]:
-        marks = snapshot.get("Node", node, "NodeMarks")
-        return {
-            (key, value) for key, value in as_mapping(marks.metadata.labels if marks else ()).items() if key in keys
-        }
-
-    # A zone has thousands of pods, but few with a rule about it.
-    everyone = defaultdict(list)
-    with_rule = defaultdict(list)
-    for pod in residents:
-        for domain in domains(pod.node):
-            everyone[domain].append(pod)
-            if _has_rule(pod, domain):
-                with_rule[domain].append(pod)
-    rooms = _Rooms(forecast_input, live, staying, residents)
+    mixing = _Mixing(forecast_input.snapshot, live, kept)
+    rooms = _Rooms(forecast_input, live, staying)
+    vacated = {*forecast_input.gone_pods(), *vacated_places(forecast_input, live)}
+    old_nodes = _old_nodes(forecast_input, vacated)
     # A Node can be too full without a returning pod: a Job's pod that has finished runs again in the copy.
-    unchecked = dict.fromkeys(pod.node for pod in residents)
-    while returning or unchecked:
-        if not returning:
-            node, _ = unchecked.popitem()
-            while excess := rooms.excess_replica(node):
-                returning += _returning(forecast_input, rooms.evict(excess))
+    unchecked = set(rooms.nodes)
+    while True:
+        before = set(staying)
+        for name in mixing.conflicts(old_nodes.keys() - staying.values()) & before:
+            rooms.evict(name)
+        # Room comes second, because the pods that have just left make some.
+        if len(staying) == len(before):
+            for node in sorted(unchecked):
+                while excess := rooms.excess_replica(node):
+                    rooms.evict(excess)
+            unchecked.clear()
+        if len(staying) == len(before):
+            return staying
+        predecessors = (kept[name] for name in before - staying.keys())
+        unchecked.update(old_nodes[name] for name in predecessors if name in old_nodes)
+
+
+def _old_nodes(forecast_input: ForecastInput, names: Iterable[str]) -> dict[str, str]:
+    """Return the pods that would start on their old Node, with that Node. The scheduler places the others."""
+    nodes = {}
+    for name in names:
+        pod = forecast_input.snapshot.get("Pod", name)
+        if pod is None or has_ended(pod) or is_terminating(pod):
             continue
-        pod = returning.pop()
-        unchecked[pod.node] = None
-        for domain in domains(pod.node):
-            for other in (everyone if _has_rule(pod, domain) else with_rule)[domain]:
-                if other.name in staying and (pod.repels(other, domain[0]) or other.repels(pod, domain[0])):
-                    returning += _returning(forecast_input, rooms.evict(other.name))
-    return staying
+        if pod.spec.nodeName and not forecast_input.may_be_gone(pod.spec.nodeName):
+            nodes[name] = pod.spec.nodeName
+    return nodes
+
+
+class _Pod(NamedTuple):
+    namespace: str
+    workload: _Workload
+    node: str
+    labels: Mapping[str, str]
+    rules: list[PodRule]
+
+
+class _ForeignRule(NamedTuple):
+    """A rule that also selects pods of other workloads. It applies in any namespace if ``namespaces`` is None."""
+
+    workload: _Workload
+    namespaces: frozenset[str] | None
+    moved_pods: list[str]
+
+
+class _Mixing:
+    """``kept`` has the predecessor of each live pod that could stay. The pods are read only if one returns."""
+
+    def __init__(self, snapshot: OutlineStore, live: OutlineStore, kept: Mapping[str, str | None]) -> None:
+        self._snapshot = snapshot
+        self._live = live
+        self._predecessors = kept
+
+    def conflicts(self, returning: Collection[str]) -> set[str]:
+        """Return the moved pods that must not stay if these pods of the snapshot return."""
+        if not returning or not self._moved:
+            return set()
+        returned = [self._stored[name] for name in returning if name in self._stored]
+        workloads = {pod.workload for pod in returned}.intersection(self._rules)
+        namespaces = {pod.namespace for pod in returned}
+        names = set()
+        for rule in self._foreign_rules:
+            if rule.namespaces is None or rule.namespaces & namespaces:
+                workloads.add(rule.workload)
+                names.update(rule.moved_pods)
+        names.update(name for name, pod in self._moved.items() if pod.workload in workloads)
+        return names
+
+    @cached_property
+    def _stored(self) -> dict[str, _Pod]:
+        return dict(self._read(self._snapshot, self._snapshot.names("Pod")))
+
+    @cached_property
+    def _moved(self) -> dict[str, _Pod]:
+        """A pod that has restarted on its predecessor's Node is part of both placements."""
+        moved = {}
+        for name, pod in self._read(self._live, self._predecessors):
+            predecessor = self._snapshot.get("Pod", self._predecessors[name] or "")
+            if predecessor is None or predecessor.spec.nodeName != pod.node:
+                moved[name] = pod
+        return moved
+
+    @cached_property
+    def _rules(self) -> dict[_Workload, list[PodRule]]:
+        found: dict[_Workload, list[PodRule]] = defaultdict(list)
+        for pod in (*self._stored.values(), *self._moved.values()):
+            for rule in pod.rules:
+                if rule not in found[pod.workload]:
+                    found[pod.workload].append(rule)
+        return dict(found)
+
+    @cached_property
+    def _foreign_rules(self) -> list[_ForeignRule]:
+        found = []
+        for workload, rules in self._rules.items():
+            for rule in rules:
+                if all(pod.workload == workload for pod in self._selected(rule)):
+                    continue
+                own_namespace = workload[1].partition("/")[0]
+                namespaces = None if rule.namespaces is None else rule.namespaces | {own_namespace}
+                moved = [name for name, pod in self._moved.items() if _is_selected(pod, rule)]
+                found.append(_ForeignRule(workload, namespaces, moved))
+        return found
+
+    @cached_property
+    def _by_namespace(self) -> dict[str, list[_Pod]]:
+        """One pod stands for all of a workload that have the same labels."""
+        distinct = {}
+        for pod in (*self._stored.values(), *self._moved.values()):
+            distinct[pod.workload, frozenset(pod.labels.items())] = pod
+        found = defaultdict(list)
+        for pod in distinct.values():
+            found[pod.namespace].append(pod)
+        return dict(found)
+
+    def _selected(self, rule: PodRule) -> Iterator[_Pod]:
+        for namespace in self._by_namespace if rule.namespaces is None else rule.namespaces:
+            yield from (pod for pod in self._by_namespace.get(namespace, ()) if _is_selected(pod, rule))
+
+    def _read(self, store: OutlineStore, names: Iterable[str]) -> Iterator[tuple[str, _Pod]]:
+        for name in names:
+            pod = store.get("Pod", name, "PodScheduling")
+            if pod is None or has_ended(pod):
+                continue
+            namespace = name.partition("/")[0]
+            workload = workload_of(self._snapshot, name, pod)
+            labels = as_mapping(pod.metadata.labels)
+            yield name, _Pod(namespace, workload, pod.spec.nodeName, labels, required_rules(pod, namespace))
+
+
+def _is_selected(pod: _Pod, rule: PodRule) -> bool:
+    is_in_scope = rule.namespaces is None or pod.namespace in rule.namespaces
+    return is_in_scope and rule.selector is not None and selects(rule.selector, pod.labels)
 
 
 class _Rooms:
     """What the copy binds to each Node. kubelet rejects the pods that exceed the Node's resources."""
 
-    def __init__(
-        self, forecast_input: ForecastInput, live: OutlineStore, staying: dict[str, str | None], kept: list[_Resident]
-    ) -> None:
+    def __init__(self, forecast_input: ForecastInput, live: OutlineStore, staying: dict[str, str | None]) -> None:
         self._snapshot = forecast_input.snapshot
         self._live = live
         self._staying = staying
         self._replaced = set(staying.values())
         self._kept = defaultdict(list)
-        for pod in kept:
-            self._kept[pod.node].append(pod.name)
+        for name in staying:
+            if pod := live.get("Pod", name):
+                self._kept[pod.spec.nodeName].append(name)
+
+    @property
+    def nodes(self) -> Iterable[str]:
+        return self._kept.keys()
 
     @cached_property
     def _stored(self) -> dict[str, dict[str, Mapping[str, int]]]:
@@ -102,11 +202,8 @@ class _Rooms:
                 by_node[pod.spec.nodeName][name] = demands(pod)
         return by_node
 
-    def evict(self, name: str) -> list[str]:
-        """Return the predecessor, which returns."""
-        predecessor = self._staying.pop(name)
-        self._replaced.discard(predecessor)
-        return [predecessor] if predecessor else []
+    def evict(self, name: str) -> None:
+        self._replaced.discard(self._staying.pop(name))
 
     def excess_replica(self, node: str) -> str | None:
         """Return a replica that has moved in, if the Node is too full. A StatefulSet's pod never makes way."""
@@ -125,21 +222,3 @@ class _Rooms:
         lacking = {key for key, amount in total.items() if amount > (1000 if key.startswith(HOST_PORT) else room[key])}
         takers = [name for name in replicas if lacking.intersection(needs[name])]
         return min(takers, key=lambda name: "dns" in name, default=None)
-
-
-def _has_rule(pod: _Resident, domain: tuple[str, str]) -> bool:
-    return any(rule.topologyKey == domain[0] for rule in pod.rules)
-
-
-def _returning(forecast_input: ForecastInput, names: Iterable[str]) -> Iterator[_Resident]:
-    """Return those that will start on their old Node. The scheduler places the others."""
-    snapshot = forecast_input.snapshot
-    active = (name for name in names if (pod := snapshot.get("Pod", name)) and not has_ended(pod))
-    return (pod for pod in _residents(snapshot, active) if pod.node and not forecast_input.may_be_gone(pod.node))
-
-
-def _residents(store: OutlineStore, names: Iterable[str]) -> Iterator[_Resident]:
-    for name in names:
-        if pod := store.get("Pod", name, "PodScheduling"):
-            rules = pod.spec.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution
-            yield _Resident(name, pod.spec.nodeName, as_mapping(pod.metadata.labels), rules)

@@ -31,6 +31,7 @@ from orchestrator.kubernetes.outlines import (
     true_conditions,
 )
 from orchestrator.kubernetes.parked_pods import has_identity
+from orchestrator.kubernetes.scheduling import is_declared_barrier, tolerates
 
 
 def may_keep_pods(forecast_input: ForecastInput) -> bool:
@@ -68,14 +69,17 @@ def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str | None]:
     return without_crowding(forecast_input, live, kept) if kept else {}
 
 
-def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tuple[bool, set[str]]:
+def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tuple[list[Outline], set[str]] | None:
+    """Return the taints that the Node regains, and the labels that differ."""
     stored = snapshot.get("Node", node, "NodeMarks")
     current = live.get("Node", node, "NodeMarks")
     if stored is None or current is None:
-        return True, set()
-    has_eviction = any(taint.effect == "NoExecute" and taint not in current.spec.taints for taint in stored.spec.taints)
+        return None
+    lasting = {(taint.key, taint.value, taint.effect) for taint in current.spec.taints}
+    barriers = filter(is_declared_barrier, stored.spec.taints)
+    regained = [taint for taint in barriers if (taint.key, taint.value, taint.effect) not in lasting]
     changed = as_mapping(stored.metadata.labels).items() ^ as_mapping(current.metadata.labels).items()
-    return has_eviction, {label for label, _ in changed}
+    return regained, {label for label, _ in changed}
 
 
 def _without_traces_of_move(kind: str, value: bytes) -> bytes:
@@ -122,9 +126,16 @@ class _Chooser:
         return self._running[name] == expected
 
     def _may_stay_on(self, node: str, name: str) -> bool:
-        """Return False if the Node reverts to a taint that evicts pods, or loses a label that this pod may select."""
-        has_eviction, labels = self._reverted_marks(node)
-        return not has_eviction and not any(label.encode() in self._live.value("Pod", name) for label in labels)
+        """Return False if the Node regains a taint that repels this pod, or loses a label that it may select."""
+        marks = self._reverted_marks(node)
+        if marks is None:
+            return False
+        taints, labels = marks
+        for taint in taints:
+            pod = self._live.get("Pod", name, "PodScheduling")
+            if pod is None or not tolerates(pod, taint):
+                return False
+        return not any(label.encode() in self._live.value("Pod", name) for label in labels)
 
     def _loses_its_range(self, node: str, name: str) -> bool:
         lost = self._lost_ranges(node)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 
 from orchestrator.core.applications.forecast_input import ForecastInput
@@ -18,16 +18,45 @@ _MAX_PREFIX = 58
 _NodeByPod = dict[str, str]
 
 
-def possible_successors(snapshot: OutlineStore, created: Iterable[str], deleted: Iterable[str]) -> list[str]:
-    """Return the newer pods whose names fit such an owner, first those of DNS, which every application needs."""
+def possible_successors(
+    snapshot: OutlineStore, created: Iterable[str], deleted: Iterable[str], changed: Collection[str] = ()
+) -> list[str]:
+    """Return the newer pods whose names fit such an owner, and their changed siblings, which may have ended.
+
+    Those of DNS come first, because every application needs them.
+    """
 
     def prefixes(kind: str) -> Iterator[str]:
         for owner in snapshot.names(kind):
             namespace, _, name = owner.partition("/")
             yield f"{namespace}/{f'{name}-'[:_MAX_PREFIX]}"
 
-    wanted = {name[:-5] for name in deleted}.intersection(prefixes("ReplicaSet")).union(prefixes("DaemonSet"))
-    return sorted((name for name in created if name[:-5] in wanted), key=lambda name: ("dns" not in name, name))
+    with_place = {name[:-5] for name in (*deleted, *changed)}
+    wanted = with_place.intersection(prefixes("ReplicaSet")).union(prefixes("DaemonSet"))
+    newer = [name for name in created if name[:-5] in wanted]
+    with_newer = {name[:-5] for name in newer}
+    siblings = [name for name in changed if name[:-5] in with_newer]
+    return sorted((*newer, *siblings), key=lambda name: ("dns" not in name, name))
+
+
+def vacated_places(forecast_input: ForecastInput, live: OutlineStore) -> list[str]:
+    """Return the snapshot's pods that were deleted or have ended. The object of an evicted pod stays, as Failed."""
+    snapshot = forecast_input.snapshot
+    names = forecast_input.deleted("Pod")
+    for name in snapshot.names("Pod"):
+        pod = None if live.shares(snapshot, "Pod", name) else live.get("Pod", name)
+        if pod and (has_ended(pod) or is_terminating(pod)):
+            names.append(name)
+    return names
+
+
+def workload_of(snapshot: OutlineStore, name: str, pod: Outline) -> tuple[str, str]:
+    """Return the kind and the name of a pod's controller, or of its ReplicaSet's. A pod without one is its own."""
+    kind, owner = _controller(name, pod) or ("Pod", name)
+    replica_set = snapshot.get(kind, owner) if kind == "ReplicaSet" else None
+    if replica_set is None:
+        return kind, owner
+    return _controller(owner, replica_set) or (kind, owner)
 
 
 def match_successors(
@@ -40,7 +69,7 @@ def match_successors(
     """Return the pods that stay, each with the pod that it replaces. A DaemonSet's on a newer Node replaces none."""
     snapshot = forecast_input.snapshot
     newer = _by_owner(live, created, may_stay)
-    gone = _by_owner(snapshot, forecast_input.deleted("Pod") if newer else ())
+    gone = _by_owner(snapshot, vacated_places(forecast_input, live) if newer else ())
     kept: dict[str, str | None] = {}
     for owner, pods in newer.items():
         if not _is_replaceable(snapshot, live, *owner):

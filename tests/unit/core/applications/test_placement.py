@@ -133,7 +133,13 @@ def change_pv_beside_a_released_one(move):
     move.live["PersistentVolume", "pv"]["spec"].update(persistentVolumeReclaimPolicy="Retain")
 
 
+def annotate_with_kubectl(move):
+    managed = {"manager": "kubectl-annotate", "fieldsV1": {"f:metadata": {"f:annotations": {"f:bad": {}}}}}
+    move.pod["metadata"].update(annotations={"bad": "yes"}, managedFields=[managed])
+
+
 OBSTACLES = {
+    "kubectl's annotation": annotate_with_kubectl,
     "another owner": lambda move: move.pod["metadata"]["ownerReferences"][0].update(uid="other"),
     "another revision": lambda move: move.pod["metadata"]["labels"].update({"controller-revision-hash": "db-2"}),
     "unready": lambda move: move.pod.update(status={"phase": "Running"}),
@@ -194,42 +200,20 @@ def test_protobuf_specs_are_compared_without_their_node_and_generated_names(imag
     assert has_same_spec(older, encode(b"worker-2", b"bbbbb", image, b"default-scheduler")) is is_same
 
 
-@pytest.mark.parametrize(("owned", "is_same"), [({}, True), ({"f:ownerReferences": {}}, False)])
-def test_only_another_manager_than_the_controller_may_have_changed_a_protobuf_label(owned, is_same):
+@pytest.mark.parametrize(
+    ("manager", "owned", "is_same"),
+    [(b"patroni", {}, True), (b"kubectl-label", {}, False), (b"controller", {"f:ownerReferences": {}}, False)],
+)
+def test_only_another_program_than_the_controller_may_have_changed_a_protobuf_label(manager, owned, is_same):
     fields = json.dumps({"f:metadata": {"f:labels": {"f:role": {}}, **owned}}).encode()
 
     def encode(role):
         metadata = wire.encode(
-            (11, wire.encode((1, b"role"), (2, role))), (17, wire.encode((7, wire.encode((1, fields)))))
+            (11, wire.encode((1, b"role"), (2, role))), (17, wire.encode((1, manager), (7, wire.encode((1, fields)))))
         )
         return b"k8s\0" + wire.encode((2, wire.encode((1, metadata))))
 
     assert has_same_spec(encode(b"primary"), encode(b"replica")) is is_same
-
-
-@pytest.mark.parametrize("topology_key", ["host", "zone"])
-def test_no_drain_leaves_two_replicas_together_despite_their_anti_affinity(topology_key):
-    rule = {"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": topology_key}
-    affinity = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [rule]}}
-    nodes = [
-        node(f"{zone}{number}", labels={"host": f"{zone}{number}", "zone": zone}) for zone in "abcd" for number in "12"
-    ]
-    common = [*nodes, workload("StatefulSet", "db", 3), stored("ServiceAccount", "shop/db")]
-    length = 2 if topology_key == "host" else 1
-
-    def replicas(random, uid, unready=None):
-        for number, zone in enumerate(random.sample("abcd", 3)):
-            spec = {"nodeName": zone + random.choice("112"), "serviceAccountName": "db", "affinity": affinity}
-            metadata = {"owner": "StatefulSet db", "uid": f"{uid}-{number}", "labels": {"app": "db"}}
-            yield stored("Pod", f"shop/db-{number}", spec, {} if number == unready else READY, **metadata)
-
-    counts = set()
-    for random in map(Random, range(60)):
-        before = list(replicas(random, "old"))
-        forecast, _ = restore([*common, *before], [*common, *replicas(random, "new", random.randrange(4))])
-        assert len({one.spec.nodeName[:length] for _, one in forecast.placed.items("Pod")}) == 3
-        counts.add(len(forecast.placement.kept_pods))
-    assert counts >= {1, 2, 3}
 
 
 @pytest.mark.parametrize(

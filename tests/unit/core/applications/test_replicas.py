@@ -9,7 +9,7 @@ from orchestrator.core.applications.successors import possible_successors
 from orchestrator.kubernetes.demands import demands
 from orchestrator.kubernetes.outlines import read_outline
 from tests.unit.core.applications.moved_pods import READY, read, restore
-from tests.unit.core.applications.objects import DELETING, store, stored, workload
+from tests.unit.core.applications.objects import DELETING, running, store, stored, workload
 
 ACCOUNT = stored("ServiceAccount", "shop/web")
 WEB = [ACCOUNT, workload("Deployment", "web"), stored("ReplicaSet", "shop/web-1", owner="Deployment web")]
@@ -57,6 +57,24 @@ def test_the_number_of_replicas_reverts(before, after, expected):
 @pytest.mark.parametrize("state", [{"status": {"phase": "Failed"}}, {"metadata": DELETING}])
 def test_a_pod_that_had_ended_offers_no_place(state):
     assert pods_after(WEB, [replica("a", "w1", **state)], [replica("c", "w1")]) == "a"
+
+
+@pytest.mark.parametrize("state", [{"status": {"phase": "Failed"}}, {"metadata": DELETING}])
+def test_a_pod_that_has_ended_since_offers_its_place(state):
+    assert pods_after(WEB, [replica("a", "w1")], [replica("a", "w1", **state), replica("c", "w2")]) == "c"
+
+
+def test_the_plan_shows_the_outage_if_the_successor_of_an_evicted_pod_cannot_stay():
+    common = [node("w1"), node("w2"), *WEB]
+    successor = replica("c", "w2", container={"env": [{"name": "injected"}]})
+    pods_by_node = {"w1": [], "w2": [running("web-1-0000c")]}
+
+    def effects(*remains):
+        forecast, _ = restore([*common, replica("a", "w1")], [*common, *remains, successor], pods_by_node=pods_by_node)
+        return forecast.applications.effects
+
+    assert effects()
+    assert effects(replica("a", "w1", status={"phase": "Failed"})) == effects()
 
 
 @pytest.mark.parametrize(
@@ -190,6 +208,14 @@ def test_only_pods_that_could_take_a_place_are_read_and_dns_first():
     others = ["shop/a-2-bbbbb", "shop/b-1-bbbbb", "shop/job-bbbbb"]
 
     assert possible_successors(store([*owners, *AGENT]), sorted(wanted + others), deleted) == wanted
+
+
+def test_a_changed_pod_beside_a_newer_one_is_read_because_it_may_have_been_evicted():
+    owners = store([stored("ReplicaSet", f"shop/{name}") for name in ("a-1", "b-1")])
+
+    read = possible_successors(owners, ["shop/a-1-bbbbb"], [], ["shop/a-1-aaaaa", "shop/b-1-aaaaa"])
+
+    assert read == ["shop/a-1-aaaaa", "shop/a-1-bbbbb"]
 
 
 def test_a_replica_makes_way_for_a_pod_that_has_finished_since():
