@@ -19,6 +19,7 @@ from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import is_terminating, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import has_identity
+from orchestrator.kubernetes.scheduling import required_rules
 
 
 def absent_nodes(plan: Plan, present: Collection[str]) -> set[str]:
@@ -120,7 +121,6 @@ def _successor(older: bytes, newer: bytes, now_s: float, *, was_kept: bool) -> b
 
 
 def _may_crowd(older: bytes, newer: bytes) -> bool:
-    """Return whether the copy may have a pod on its new Node that its anti-affinity excludes."""
-    old, new = (read_outline("PodScheduling", value).spec for value in (older, newer))
-    rules = new.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution
-    return bool(rules) and old.nodeName != new.nodeName
+    """Return whether the copy may have a pod on its new Node that its affinity or spread does not allow."""
+    old, new = (read_outline("PodScheduling", value) for value in (older, newer))
+    return bool(required_rules(new, "")) and old.spec.nodeName != new.spec.nodeName

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.kubernetes.outlines import Outline, qualified_kind, short_kind
+from orchestrator.kubernetes.parked_pods import has_ended, runs_once
 
 _RANDOM = "[bcdfghjklmnpqrstvwxz2456789]"  # apimachinery, pkg/util/rand
 _POD_NAMES = (
@@ -163,6 +164,8 @@ class PodGroups:
         if not live.shares(self._forecast_input.snapshot, "Pod", name):
             live_object = live.get("Pod", name)
             if live_object is None or live_object.metadata.uid != uid:
+                return False
+            if has_ended(live_object) and not runs_once(live_object):  # it was evicted
                 return False
         is_unobserved = bool(node) and not has_responded
         if is_unobserved and self._forecast_input.may_be_restored:  # that restore may have recreated only the object
