@@ -62,3 +62,11 @@ def refuse_oversized(path: Path) -> None:
         raise UsageError(f"cannot read {path}: {error.strerror}", suggest_listing(path)) from error
     except OSError:
         return  # the real reader reports this, if it needs the file
+
+
+def require_utf8_name(path: str) -> None:
+    """Raise UsageError unless the path can be stored in JSON, as in a plan or in a fleet's task."""
+    try:
+        path.encode()
+    except UnicodeEncodeError as error:
+        raise UsageError(f"the path {path} is not valid UTF-8: rename it") from error

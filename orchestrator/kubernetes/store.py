@@ -52,6 +52,12 @@ class ObjectStore:
         """Pass every live key to the consumer. Raises ``CorruptError``."""
         feed_live_keys(self._keys, consumer)
 
+    def object_keys(self) -> set[ObjectKey]:
+        """Return the key of every object, without reading a value. Raises ``CorruptError``."""
+        collector = _KeyCollector()
+        self.scan(collector)
+        return {parse_key(self.prefix, user_key) for user_key in collector.user_keys}
+
     def find(self, *queries: ObjectQuery) -> Iterator[StoredObject]:
         """Yield the objects that match any query, in the order of their revisions. Raises ``CorruptError``."""
         names = {
@@ -67,6 +73,14 @@ class ObjectStore:
 def checksum(value: bytes) -> int:
     """Return a checksum of a value. It is never 0, so that 0 can stand for an absent key."""
     return 1 << 32 | crc32c(value)
+
+
+class _KeyCollector:
+    def __init__(self) -> None:
+        self.user_keys: list[bytes] = []
+
+    def add(self, user_key: bytes, pair: memoryview, revision: int) -> None:
+        self.user_keys.append(user_key)
 
 
 class _ValueCollector:

@@ -1,4 +1,4 @@
-"""Read YAML strictly, recording the line and column of every value, and write YAML for kubectl.
+"""Read YAML strictly, recording the line and column of every value.
 
 PyYAML's constructors keep the last of two duplicate keys, guess the types of scalars and build objects from tags.
 This module therefore uses only PyYAML's composer, which returns a tree of nodes with their positions (marks).
@@ -17,18 +17,14 @@ _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq",
 # An inventory of 1,000 hosts has about 10,000 nodes; aliases of aliases can expand to billions.
 _MAX_NODES = 200_000
 _MAX_DEPTH = 100
+_MAX_CHARACTERS = 32 << 20
 _TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values once its aliases are expanded"
+_TOO_LONG = f"exceeds the limit of {_MAX_CHARACTERS:,} characters once its aliases are expanded"
 _TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias inside the block that it refers to"
 # An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
 _FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _INVISIBLE = re.compile("[\xa0\u2000-\u200f\u202f\u205f\u2060\u3000\ufeff]")
-_NEEDS_QUOTES = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
-"""Matches strings that PyYAML may leave unquoted, but that kubectl would then misread.
-
-kubectl would take them for a number or a bool (`08`, `1e3`, `y`), or would change their line breaks.
-Source: go.yaml.in/yaml/v2, resolve.go.
-"""
 
 
 class _LimitError(Exception):
@@ -111,6 +107,7 @@ class _Reader:
         self.values: dict[Path, Mark] = {}
         self.faults: list[Fault] = []
         self._node_count = 0
+        self._character_count = 0
 
     def value(self, node: Node, path: Path) -> object:
         """Convert a node to a dict, list, Scalar or None. Raises _LimitError."""
@@ -126,7 +123,7 @@ class _Reader:
         elif isinstance(node, SequenceNode):
             return [self.value(item, (*path, index)) for index, item in enumerate(node.value)]
         elif isinstance(node, ScalarNode) and kind != "null":
-            return _scalar(node)
+            return self._scalar(node)
         return None
 
     def _mapping(self, node: MappingNode, path: Path) -> dict[str, object]:
@@ -134,7 +131,7 @@ class _Reader:
         for key, value in self._entries(node, path).values():
             child_path = (*path, key.value)
             self.keys[child_path] = _mark(key.start_mark)
-            values[_scalar(key)] = self.value(value, child_path)
+            values[self._scalar(key)] = self.value(value, child_path)
         return values
 
     def _entries(self, node: MappingNode, path: Path) -> dict[str, tuple[ScalarNode, Node]]:
@@ -162,6 +159,13 @@ class _Reader:
                 own[key.value] = (key, value)
         return merged | own
 
+    def _scalar(self, node: ScalarNode) -> Scalar:
+        """Each use of an alias makes a copy of its text."""
+        self._character_count += len(node.value)
+        if self._character_count > _MAX_CHARACTERS:
+            raise _LimitError(_TOO_LONG)
+        return Scalar(node.value, node.tag.removeprefix(_TAG_PREFIX) if not node.style else "str")
+
     def _count_node(self) -> None:
         self._node_count += 1
         if self._node_count > _MAX_NODES:
@@ -173,10 +177,6 @@ class _Reader:
 
 def _failed_document(mark: Mark, text: str) -> MarkedDocument:
     return MarkedDocument(None, faults=(Fault(mark, "", text),))
-
-
-def _scalar(node: ScalarNode) -> Scalar:
-    return Scalar(node.value, node.tag.removeprefix(_TAG_PREFIX) if not node.style else "str")
 
 
 def _mark(mark: yaml.Mark | None) -> Mark:
@@ -193,25 +193,3 @@ def _describe_error(error: yaml.MarkedYAMLError, text: str) -> str:
         if found := _INVISIBLE.search(line):
             hint += f"; line {number} has the invisible character U+{ord(found[0]):04X}: type that line again"
     return "not YAML: " + ", ".join(part for part in (error.context, error.problem) if part) + hint
-
-
-class _Dumper(yaml.SafeDumper):
-    """A dumper that writes multi-line strings in block style, as kubectl does."""
-
-
-def _represent_text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
-    style = None
-    if _NEEDS_QUOTES.search(text):
-        style = '"'
-    elif "\n" in text:
-        style = "|"
-    return dumper.represent_scalar(f"{_TAG_PREFIX}str", text, style=style)
-
-
-_Dumper.add_representer(str, _represent_text)
-
-
-def write_yaml(value: object) -> str:
-    """Return the value as a YAML document with sorted keys. kubectl parses the document back to the same value."""
-    text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True, default_flow_style=False, width=1_000_000)
-    return text

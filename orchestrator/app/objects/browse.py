@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.adapters.screen.layout import print_pairs
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.objects import reading
+from orchestrator.app.objects.for_apply import Gaps, find_gaps
 from orchestrator.app.objects.reading import SnapshotObject
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -23,7 +25,7 @@ from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.text import one_per_line, pluralize, truncate_list
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
-from orchestrator.kubernetes.store import ObjectStore, StoredObject
+from orchestrator.kubernetes.store import StoredObject
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +53,9 @@ class GetRequest(ListRequest):
 
 
 async def list_objects(request: ListRequest, session: Session) -> ObjectCounts | ObjectList:
-    store = await _open_store(request.snapshot, session)
+    path = await _load(request.snapshot, session)
     with interruptible():
+        store = reading.open_object_store(path, session.reporter)
         queries = reading.build_queries(store, request.what, [request.namespace])
         if request.what:
             return ObjectList(reading.find_objects(store, queries))
@@ -61,8 +64,13 @@ async def list_objects(request: ListRequest, session: Session) -> ObjectCounts |
 
 async def get_objects(request: GetRequest, session: Session) -> Export:
     keys = await KeySource.open(request.encryption_config, session)
-    store = await _open_store(request.snapshot, session, keys)
+    path = await _load(request.snapshot, session, keys)
+    damage = None
     with interruptible():
+        if request.for_apply:
+            store, damage = reading.open_checked_store(path, session.reporter)
+        else:
+            store = reading.open_object_store(path, session.reporter)
         queries = reading.build_queries(store, request.what, [request.namespace], keys.known)
         stored = reading.find_objects(store, queries)
     if request.output_format == "raw":
@@ -74,17 +82,18 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
     if any(encryption_key_name(entry.value) for entry in stored):
         await keys.fetch()
     with interruptible():
-        objects = reading.decode_objects(stored, keys.known, secrets=request.show_secrets)
+        objects = list(reading.decode_objects(stored, keys.known, secrets=request.show_secrets))
+        gaps = Gaps()
         if request.for_apply:
-            objects = reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name))
-        return _export(list(objects), request.output_format, session)
+            gaps = find_gaps(objects, store, damage, session.warn)
+            objects = list(reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name)))
+        return _export(objects, gaps, request.output_format, session)
 
 
-async def _open_store(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> ObjectStore:
+async def _load(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> Path:
     source = await load_snapshot(request, session, keys)
     show_replay(source, session)
-    with interruptible():
-        return reading.open_object_store(source.path, session.reporter)
+    return source.path
 
 
 def show_replay(snapshot: ReadableSnapshot, session: Session) -> None:
@@ -109,8 +118,8 @@ def _without_secrets(stored: list[StoredObject], session: Session) -> list[Store
     return others
 
 
-def _export(objects: list[SnapshotObject], output_format: str, session: Session) -> Export:
-    readable = [entry for entry in objects if not entry.fault]
+def _export(objects: list[SnapshotObject], gaps: Gaps, output_format: str, session: Session) -> Export:
+    readable = [entry for entry in objects if not entry.fault and entry.key not in gaps.held_back]
     if output_format == "yaml":
         text = "---\n".join(unknown_field_comments(entry.unknown) + write_yaml(entry.value) for entry in readable)
     else:
@@ -122,5 +131,8 @@ def _export(objects: list[SnapshotObject], output_format: str, session: Session)
             name = f"{entry.key.resource} {entry.key.full_name}"
             session.warn(f"{name}: unknown fields appear only as YAML comments: {paths}")
     faults = [f"{entry.key.resource} {entry.key.full_name}: {entry.fault}" for entry in objects if entry.fault]
+    if gaps.problems:
+        problems = (*truncate_list(gaps.problems), *truncate_list(faults))
+        return Export(text, RefusedError(one_per_line("the export is incomplete", problems)))
     message = one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults))
     return Export(text, RefusedError(message) if faults else None)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.session import Session

@@ -79,6 +79,15 @@ def open_intact_store(path: Path, reporter: Reporter, *, allow_unhashed: bool) -
         raise RefusedError(with_advice(error.message, "without another backup, try `snapshot get`")) from error
 
 
+def open_checked_store(path: Path, reporter: Reporter) -> tuple[ObjectStore, str | None]:
+    """Verify a snapshot, and return its readable objects with the damage that was found, if any."""
+    try:
+        with reading_progress(path, reporter) as progress:
+            return ObjectStore(open_snapshot(path, allow_unhashed=True, progress=progress).keys), None
+    except SnapshotError as error:
+        return open_object_store(path, reporter), error.reason
+
+
 def build_queries(
     store: ObjectStore, text: str, namespaces: Sequence[str], keys: EncryptionKeys = NO_KEYS
 ) -> list[ObjectQuery]:

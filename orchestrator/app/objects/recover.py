@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.screen.layout import print_summary
 from orchestrator.adapters.screen.reporters import stderr_console
@@ -19,6 +19,7 @@ from orchestrator.adapters.user_file import refuse_oversized
 from orchestrator.app.objects.api_servers import HostApiClient, find_ready_api_server
 from orchestrator.app.objects.browse import show_replay
 from orchestrator.app.objects.contents import objects_at, objects_in, objects_of
+from orchestrator.app.objects.kept_cleanup import clean_up, note_unrecovered
 from orchestrator.app.objects.live_api import LiveApi
 from orchestrator.app.objects.loading import LoadedObjects, load_objects
 from orchestrator.app.objects.reading import open_intact_store
@@ -45,6 +46,7 @@ from orchestrator.core.objects.deletions import (
     Deletions,
     awaits_controller,
     danger_error,
+    describe_danger,
     explain_deletions,
     unlisted_error,
 )
@@ -66,7 +68,7 @@ from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport
 from orchestrator.core.report.output import Export
 from orchestrator.core.text import join_names
 from orchestrator.engine.stop import interruption_error
-from orchestrator.errors import Change, OrchestratorError, UsageError, suggest_retry
+from orchestrator.errors import Change, NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.registry import ObjectKey
 
 
@@ -94,7 +96,8 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
     try:
         source = await load_objects(request.source, request.selection, request.encryption_config, session)
         result, live = await _plan(request, source, session)
-        return await _recover(request, source, result, live, session)
+        result = await _recover(request, source, result, live, session)
+        return clean_up(source, result, session, dry_run=request.dry_run)
     except (OrchestratorError, asyncio.CancelledError) as cause:
         # `resume` does not apply: `recover` stores no progress on the hosts.
         message = "interrupted; the objects created so far remain, so run the same command again to continue"
@@ -105,6 +108,7 @@ async def recover_objects(request: RecoverRequest, session: Session) -> Recovery
         if source and source.perishable and has_deleted and source.perishable.keep(session):
             session.warn(describe_kept(str(source.perishable.target)))
             source.perishable.advise(error)
+            note_unrecovered(source, result, session)
         if error is cause:
             raise
         raise error from cause
@@ -114,7 +118,7 @@ async def _recover(
     request: RecoverRequest, source: LoadedObjects, result: RecoveryResult, live: LiveApi, session: Session
 ) -> RecoveryResult:
     selection = source.selection
-    is_refused = bool(result.endangered or result.unlisted) and FINISH_DELETION_OVERRIDE not in selection.overrides
+    is_refused = _is_refused(result, selection)
     if result.plan.items_to_write and not (request.dry_run or is_refused):
         with session.reporter.suspended():
             print_summary(stderr_console(), replace(result, is_preview=True))
@@ -134,6 +138,11 @@ async def _recover(
     if error and kept and result.kept:
         kept.advise(error)
     return replace(result, error=error)
+
+
+def _is_refused(result: RecoveryResult, selection: RecoveryRequest) -> bool:
+    """Return whether nothing may be written, because a recovered controller could finish a deletion."""
+    return bool(result.endangered or result.unlisted) and FINISH_DELETION_OVERRIDE not in selection.overrides
 
 
 def _failure(result: RecoveryResult, options: Mapping[str, Change], *, is_refused: bool) -> OrchestratorError | None:
@@ -158,11 +167,16 @@ def _failure(result: RecoveryResult, options: Mapping[str, Change], *, is_refuse
 
 
 async def export_manifests(request: RecoverRequest, session: Session) -> Export:
-    """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do."""
+    """Return the objects that the cluster lacks, for `kubectl apply` or Git. Warn about what a manifest cannot do.
+
+    A pipe into `kubectl` ignores the exit code, so the export lacks whatever the recovery would not write.
+    """
     source = await load_objects(request.source, request.selection, request.encryption_config, session)
-    result, _ = await _plan(request, source, session, is_export=True)
+    result, _ = await _plan(request, source, session)
     with session.reporter.suspended():
-        print_summary(stderr_console(), result)
+        print_summary(stderr_console(), replace(result, is_preview=True))
+    if _is_refused(result, source.selection):
+        return Export("", _export_refusal(result))
     manifests = []
     for item in result.plan.items_to_write:
         key = item.key
@@ -177,16 +191,29 @@ async def export_manifests(request: RecoverRequest, session: Session) -> Export:
     # The exit code must not suggest that objects were written.
     unwritten = tuple(item for item in result.plan.items if item.action not in WRITE_ACTIONS)
     error = recovery_error(replace(result.plan, items=unwritten, missing_dependencies={}), RecoveryOutcome({}), None)
+    if error and result.plan.missing_dependencies:
+        error.next_step = _suggest_fuller_export(result, show_secrets=request.show_secrets)
     return Export("---\n".join(map(write_yaml, manifests)), error)
 
 
-async def _plan(
-    request: RecoverRequest,
-    source: LoadedObjects,
-    session: Session,
-    *,
-    is_export: bool = False,
-) -> tuple[RecoveryResult, LiveApi]:
+def _export_refusal(result: RecoveryResult) -> RefusedError:
+    if result.endangered:
+        danger = describe_danger(result.endangered)
+    else:
+        danger = f"{join_names(result.unlisted)} cannot be listed, and a recovered controller may finish a deletion"
+    return RefusedError(
+        f"nothing was printed: {danger}. To accept that, add --override {FINISH_DELETION_OVERRIDE}",
+        suggest_retry(output=None, show_secrets=None, dry_run=True),
+    )
+
+
+def _suggest_fuller_export(result: RecoveryResult, *, show_secrets: bool) -> NextStep | None:
+    """Suggest the export of what was held back, together with what it needs."""
+    step = next(iter(result.follow_ups().values()), None)
+    return step.with_options(output="yaml", show_secrets=show_secrets) if step else None
+
+
+async def _plan(request: RecoverRequest, source: LoadedObjects, session: Session) -> tuple[RecoveryResult, LiveApi]:
     selection = source.selection
     snapshot = source.snapshot
     undo = source.undo
@@ -200,7 +227,7 @@ async def _plan(
     plan = await review_assigned(live, plan, selection)
     deletions = await find_deletions(live, plan)
     plan = replace(plan, items=explain_deletions(plan.items, deletions))
-    plan = await with_needs(live, stored, plan, holds_back=not (selection.empty_volumes or is_export))
+    plan = await with_needs(live, stored, plan, session.warn, holds_back=not selection.empty_volumes)
     plan = await with_remarks(live, stored, plan)
     check_unverified(source.unverified, plan, selection.overrides, session, dry_run=request.dry_run)
     options = _follow_up_options(request, snapshot)

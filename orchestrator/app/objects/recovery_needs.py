@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import quote
 
@@ -11,6 +12,7 @@ from orchestrator.core.objects import remarks
 from orchestrator.core.objects.dependencies import ordinal_claims, pod_needs, runs_pods
 from orchestrator.core.objects.owners import distinct_owners, owner_references
 from orchestrator.core.objects.recovery import PVCS, VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.skip_rules import is_generated
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.registry import ObjectKey
@@ -19,7 +21,9 @@ from orchestrator.kubernetes.store import ObjectQuery
 _SNAPSHOT_CONTENTS = "/apis/snapshot.storage.k8s.io/v1/volumesnapshotcontents"
 
 
-async def with_needs(live: LiveApi, source: RecoverySource, plan: RecoveryPlan, *, holds_back: bool) -> RecoveryPlan:
+async def with_needs(
+    live: LiveApi, source: RecoverySource, plan: RecoveryPlan, warn: Callable[[str], None], *, holds_back: bool
+) -> RecoveryPlan:
     """Add the missing objects of the workloads' namespaces, and hold back a StatefulSet that would start empty."""
     created = {item.key: item for item in plan.items if item.action is RecoveryAction.CREATE}
     planned = {item.key for item in plan.items}
@@ -38,8 +42,15 @@ async def with_needs(live: LiveApi, source: RecoverySource, plan: RecoveryPlan, 
     missing = {}
     for key, value in stored.items():
         has_controller = any(owner.get("controller") and owner["uid"] in owners for owner in owner_references(value))
-        if key in claims or not (has_controller or is_generated(key, value)):
-            missing[key] = claims.get(key) or needs[key]
+        if key in claims:
+            missing[key] = claims[key]
+        elif has_controller or is_generated(key, value):
+            continue
+        elif key.resource == "secrets" and owner_references(value):
+            # The Secrets Store CSI driver recreates its Secret when a pod starts, and marks no owner as the controller.
+            warn(f"{kubectl_name(needs[key])} needs {kubectl_name(key)}, which is missing; its owner may recreate it")
+        else:
+            missing[key] = needs[key]
     items = []
     for item in plan.items:
         held_for = [key.name for key in missing if claims.get(key) == item.key]

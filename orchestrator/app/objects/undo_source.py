@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest
-from orchestrator.app.objects.kept_snapshot import Perishable
+from orchestrator.app.objects.kept_snapshot import Perishable, kept_path
 from orchestrator.app.objects.recovery_source import SUPPORTING_DIRECTORIES
 from orchestrator.app.replay.without_backup import take_present_snapshot, write_objects
 from orchestrator.app.session.encryption_keys import KeySource
@@ -19,10 +19,11 @@ from orchestrator.core.changes.earlier import UNVERIFIED_OVERRIDE, describe_unve
 from orchestrator.core.changes.neighbours import context_start
 from orchestrator.core.changes.revisions import RevisionRange
 from orchestrator.core.changes.undo import Undo, plan_undo
+from orchestrator.core.changes.undo_scope import LeftBecause
 from orchestrator.core.changes.window import AroundRevisions
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryPlan
 from orchestrator.errors import RefusedError, UsageError, suggest_retry
-from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
 
 _SKIPPED = (RecoveryAction.RECREATED_BY_CONTROLLER, RecoveryAction.FINISHED, RecoveryAction.EXCLUDED)
 
@@ -60,9 +61,11 @@ async def load_undo(
     perishable = None
     if path and present and present.facts.compacted_revision < revisions.first and not request.backup:
         kube_system = bytes(values.get(log.writes.prefix + b"namespaces/kube-system", b""))
-        perishable = Perishable.of(
-            path, session.inventory.cluster, f"undo {revisions}", kube_system, is_of_moment=False
-        )
+        target = kept_path(session.inventory.cluster, f"undo {revisions}", kube_system)
+        written = {*undo.targets, *undo.left.get(LeftBecause.NOT_SELECTED, ())}
+        # A label selector narrows only the plan, and an object that the action has created has no earlier value.
+        written &= {parse_key(log.writes.prefix, key) for key in (*values, *undo.earlier)}
+        perishable = Perishable(path, target, lambda _: written, is_of_moment=False)
     snapshot = write_objects({**values, **undo.earlier}, revision, description, session.new_spool())
     return snapshot, undo, unverified, perishable
 

@@ -60,15 +60,15 @@ class Reconstruction(NamedTuple):
     recreated: Collection[ObjectKey]
 
 
-async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session: Session) -> Reconstruction:
+async def reconstruct_objects(request: HistoryRequest, path: Path, keys: KeySource, session: Session) -> Reconstruction:
     """Write each named object as it was at its own point, as a snapshot for `recover`.
 
-    The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
+    ``path`` is a snapshot of the present. The WAL is read only if its history (the uncompacted revisions) is too
+    short. Raises RefusedError.
     """
     cluster = await session.cluster(needs=())
     spool = session.new_spool()
     counter = KeyCounter()
-    path = await take_present_snapshot(cluster, spool)
     present = open_snapshot(path, counter)
     past = Past(present, None, counter.prefix(), (await keys.fetch()).try_decrypt)
     points = [resolve_point(point, path, keys.known) for point in request.points]

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
+from orchestrator.adapters.user_file import require_utf8_name
 from orchestrator.app.replay.request import Confirmation
 from orchestrator.app.salvage.request import SalvageRequest, new_salvage_path
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -40,7 +41,9 @@ def parse_source(
 
 
 async def load_source(request: SnapshotRequest | SalvageRequest, session: Session) -> ReadableSnapshot:
+    require_utf8_name(str(session.inventory_path))
     if isinstance(request, SnapshotRequest):
+        require_utf8_name(request.typed)
         return await load_snapshot(request, session)
 
     from orchestrator.app.salvage.command import salvage
@@ -49,7 +52,7 @@ async def load_source(request: SnapshotRequest | SalvageRequest, session: Sessio
     # The plan needs every host, so an unreachable one is reported before the long search.
     await cluster.observe([host.name for host in cluster.inventory.hosts_to_stop])
     result = await salvage(request, session)
-    session.reporter.note(f"salvaged {result.base} into {result.path}, which stays on this laptop")
+    session.reporter.note(f"salvaged {result.base} into {result.path}, which stays until `finish`")
     snapshot = await load_snapshot(SnapshotRequest(LocalLocation(result.path)), session)
     if request.directory:
         snapshot = replace(snapshot, salvaged_from=f"{request.only_host}:{request.directory}")

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from pathlib import Path
 
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.app.session.ids import cluster_directory, new_run_id
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.replay.sources import WalPlace, WalSource, is_within
 from orchestrator.errors import UsageError
 
 
+def salvage_directory() -> Path:
+    """Return where `--salvage` keeps its files, which have every Secret. The working directory may be a Git clone."""
+    return cluster_directory("salvage")
+
+
 def new_salvage_path() -> Path:
-    """Return a name in the working directory for the file that `--salvage` keeps."""
-    return Path(f"salvaged-{datetime.now(UTC):%Y%m%dt%H%M%Sz}.db")
+    """Return a name that differs even for two clusters in the same second."""
+    return salvage_directory() / f"salvaged-{new_run_id(SystemClock())}.db"
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,7 @@ import pytest
 from harness.kubernetes_objects import AMBIGUOUS_YAML
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import MANIFESTS, ControlPlane
-from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.adapters.objects.at_rest import NO_KEYS
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.app.objects.reading import decode_objects, find_objects, open_object_store

@@ -171,10 +171,7 @@ def test_no_signal_leaves_a_decrypted_snapshot(path: Path, tmp_path: Path, numbe
 
 def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
     intact = snapshots.make_snapshot(tmp_path, keys=300, value_bytes=200)
-    content = bytearray(intact.read_bytes())
-    while (offset := content.find(snapshots.key_of(150).encode())) >= 0:  # freed pages have copies
-        page = offset // 4096 * 4096
-        content[page : page + 4096] = bytes(4096)
+    content = without_page_of(intact, snapshots.key_of(150))
     database = tmp_path / "data/member/snap/db"
     database.parent.mkdir(parents=True)
     database.write_bytes(content)
@@ -182,6 +179,70 @@ def test_readable_part_of_a_damaged_file_is_listed(tmp_path):
     assert (result.code, "damaged page" in result.err) == (0, True), result
     everything = len(orchestrator("ls", intact, "configmaps").out.splitlines())
     assert everything * 250 / 300 < len(result.out.splitlines()) < everything
+
+
+@pytest.fixture(scope="module")
+def database_backup(tmp_path_factory):
+    """A namespace with a StatefulSet. Each object fills its own pages."""
+    directory = tmp_path_factory.mktemp("database")
+    pod = {"volumes": [{"name": "a", "configMap": {"name": "tuning"}}]}
+    spec = {"template": {"spec": pod}, "volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
+    objects = {
+        "statefulsets/shop/db": {"apiVersion": "apps/v1", "kind": "StatefulSet", "spec": spec},
+        "configmaps/shop/tuning": {"apiVersion": "v1", "kind": "ConfigMap"},
+        "persistentvolumeclaims/shop/data-db-0": {"apiVersion": "v1", "kind": "PersistentVolumeClaim"},
+    }
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, directory / "data"):
+        snapshots.put(member, "/registry/namespaces/shop", object_bytes("v1", "Namespace", "", "shop", ""))
+        for key, value in objects.items():
+            for number in range(8):
+                snapshots.put(member, f"/padding/{key.replace('/', '-')}-{number}", bytes(1000))
+            metadata = {"namespace": "shop", "name": key.rpartition("/")[2], "labels": {"tier": "gold"}}
+            snapshots.put(member, f"/registry/{key}", json.dumps({**value, "metadata": metadata}).encode())
+        return snapshots.save(member, directory / "backup.db")
+
+
+def without_page_of(intact: Path, key: str) -> bytearray:
+    content = bytearray(intact.read_bytes())
+    while (offset := content.find(key.encode())) >= 0:  # freed pages have copies
+        page = offset // 4096 * 4096
+        content[page : page + 4096] = bytes(4096)
+    return content
+
+
+def kinds(result: CommandResult) -> list[str]:
+    return [value["kind"] for value in yaml.safe_load_all(result.out)]
+
+
+@pytest.mark.parametrize(
+    ("lost", "printed"),
+    [
+        ("persistentvolumeclaims/shop/data-db-0", ["Namespace", "ConfigMap"]),
+        ("configmaps/shop/tuning", ["Namespace", "PersistentVolumeClaim", "StatefulSet"]),
+    ],
+)
+def test_export_of_a_damaged_file_fails_and_has_no_stateful_set_without_its_pvc(
+    database_backup, tmp_path, lost, printed
+):
+    (tmp_path / "a.db").write_bytes(without_page_of(database_backup, f"/registry/{lost}"))
+    result = orchestrator("get", tmp_path / "a.db", "-n", "shop", "--for-apply")
+    assert (result.code, kinds(result)) == (3, printed), result
+    assert f"{lost.replace('/', ' ', 1)} is referenced, but missing" in result.err
+
+
+def test_export_notices_an_altered_value(database_backup, tmp_path):
+    (tmp_path / "a.db").write_bytes(database_backup.read_bytes().replace(b"gold", b"gole"))
+    result = orchestrator("get", tmp_path / "a.db", "-n", "shop", "--for-apply")
+    assert (result.code, len(kinds(result))) == (3, 4), result
+
+
+def test_stateful_set_alone_is_held_back_only_if_the_cluster_is_known_to_lack_its_pvc(database_backup):
+    result = orchestrator("get", database_backup, "sts/db", "--for-apply")
+    assert (result.code, kinds(result)) == (0, ["StatefulSet"]), result
+    assert "data-db-0" in result.err
+    result = recover(database_backup, "sts/db", "-o", "yaml")
+    assert (result.code, kinds(result)) == (3, ["Namespace"]), result
 
 
 def test_error_names_the_compressed_file_and_not_its_copy(path, tmp_path):

@@ -105,7 +105,7 @@ class RecoveryDocument(Document):
         claim_preconditions: What must be done before those commands.
         steps: The manual steps for an unfinished deletion, a webhook that is down or a Service's new address, in order.
         endangered: The objects whose deletion a recovered controller may finish, which needs an override.
-        kept_snapshot: The file in which this command has saved the deleted objects, if it has.
+        kept_snapshot: The file in which the deleted objects are saved, as long as some are not recovered.
     """
 
     kind: Literal["recovery"] = "recovery"
@@ -242,7 +242,23 @@ def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:
 
 
 def describe_kept(path: str) -> str:
-    return f"{path} has the deleted objects, which etcd will discard, and every Secret: delete it once they are back"
+    return f"{path} has the deleted objects, which etcd will discard, and every Secret; it stays until they are back"
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotCleanup:
+    """What a successful recovery has done with the snapshot that an earlier one had kept."""
+
+    path: str
+    is_deleted: bool
+    unrecovered: Sequence[ObjectKey] = ()
+
+    def lines(self) -> Iterator[tuple[str, str]]:
+        if self.is_deleted:
+            yield "deleted", f"{self.path}, because all its objects are back"
+            return
+        yield "kept", f"{self.path}, which has every Secret; delete it if you need nothing more from it"
+        yield from (("", f"not recovered: {line}") for line in _names_by_resource(self.unrecovered))
 
 
 def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> Iterator[tuple[str, str]]:
@@ -327,6 +343,14 @@ class RecoveryResult(Summary, Suggesting):
     unlisted: tuple[str, ...] = ()
     has_source: bool = True
     kept: str = ""
+    cleanup: SnapshotCleanup | None = None
+
+    @property
+    def suggests_more(self) -> bool:
+        """Whether it prints another `recover` command, for more of the same accident."""
+        if self.undo and self.undo.undo.other_parts:
+            return True
+        return bool(self.follow_ups() or self.steps or self.pvc_steps)
 
     def follow_ups(self) -> dict[str, NextStep]:
         """Return the commands that recover related objects, by a description of those objects."""
@@ -360,6 +384,8 @@ class RecoveryResult(Summary, Suggesting):
             yield "saved", describe_kept(self.kept)
             if self.error is None and not self.steps:
                 yield "", ShellLine(self.render(repeat_step(self.plan, self.options)))
+        if self.cleanup:
+            yield from self.cleanup.lines()
         yield from self._pvc_lines()
         if self.endangered and self.outcome is None and self.error is None:
             yield (
@@ -387,6 +413,8 @@ class RecoveryResult(Summary, Suggesting):
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
         added: dict[str, object] = {"replay": self.replay, "kept_snapshot": self.kept}
+        if self.cleanup and not self.cleanup.is_deleted:
+            added["kept_snapshot"] = self.cleanup.path
         if self.undo:
             added |= self.undo.document_parts(self.render)
         added["endangered"] = tuple(map(kubectl_name, self.endangered))

@@ -86,6 +86,10 @@ def test_operator_does_not_finish_a_deletion_that_is_not_selected(plane, namespa
     assert ended.code == REFUSED, ended
     assert not get(plane, "deploy/operator", namespace)
     if way == "override":
+        exported = recover_operator("-o", "yaml")
+        assert (exported.code, exported.out) == (REFUSED, "")
+        assert orchestrator(plane, *shlex.split(exported.next_step)[1:]).code == 0
+        assert "kind: Deployment" in recover_operator("-o", "yaml", "--override=finish-deletion").out
         recover_operator("--override=finish-deletion")
     else:
         if way == "undo":  # it has only a copy of the WAL

@@ -3,6 +3,7 @@
 import shlex
 
 import pytest
+import yaml
 
 from harness.real.loopback import NAME
 from tests.e2e.loopback.recover.cluster import create, get, orchestrator
@@ -11,6 +12,7 @@ from tests.support.watching import wait_until
 
 pytestmark = pytest.mark.full
 
+REFUSED = 3
 DISK = {"accessModes": ["ReadWriteOnce"], "storageClassName": ""}
 SIZE = {"storage": "1Gi"}
 
@@ -39,7 +41,12 @@ def test_stateful_set_does_not_start_beside_its_retained_volume(plane, namespace
     assert (
         "empty volume" not in recover(plane, snapshot, "sts/web", "-n", namespace, "--empty-volumes", "--dry-run").out
     )
-    assert "kind: StatefulSet" in recover(plane, snapshot, "sts/web", "-n", namespace, "-o", "yaml").out
+    exported = recover(plane, snapshot, "sts/web", "-n", namespace, "-o", "yaml")
+    assert exported.code == REFUSED, exported
+    assert [value["kind"] for value in yaml.safe_load_all(exported.out)] == ["Namespace"]
+    fuller = orchestrator(plane, *shlex.split(exported.next_step)[1:])
+    assert fuller.code == 0, fuller
+    assert [value["kind"] for value in yaml.safe_load_all(fuller.out)][1:] == ["PersistentVolumeClaim", "StatefulSet"]
     held = recover(plane, snapshot, "sts/web", "-n", namespace)
     assert held.code != 0
     assert not get(plane, "sts/web", namespace)
@@ -52,7 +59,12 @@ def test_deployment_lacks_only_what_nothing_else_will_provide(plane, namespace):
     create(plane, "ServiceAccount", "web", namespace=namespace)
     for name in ("login", "optional"):
         create(plane, "Secret", name, namespace=namespace)
+    status = create(plane, "ConfigMap", "status", namespace=namespace)
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "status", "uid": status["metadata"]["uid"]}
+    synced = {"name": "synced", "namespace": namespace, "ownerReferences": [owner]}
+    create(plane, "Secret", "synced", metadata=synced)
     volumes = [
+        {"name": "e", "secret": {"secretName": "synced"}},
         {"name": "a", "secret": {"secretName": "login"}},
         {"name": "b", "secret": {"secretName": "optional", "optional": True}},
         {"name": "c", "secret": {"secretName": "never-existed"}},
@@ -65,6 +77,7 @@ def test_deployment_lacks_only_what_nothing_else_will_provide(plane, namespace):
 
     ended = recover(plane, snapshot, "deployment/web", "-n", namespace)
     assert ended.code != 0
+    assert "its owner may recreate it" in " ".join(ended.err.split())
     assert {word for word in ended.next_step.split() if word[0] != "/" and word.count("/") == 1} == {
         "serviceaccounts/web",
         "secrets/login",

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import shutil
 import stat
 
 import pytest
@@ -57,7 +58,7 @@ def test_steps_for_a_held_namespace_outlast_a_compaction(plane, namespace, run, 
     assert get(plane, "cm/gone", namespace)
     assert_bound(plane, namespace)
     assert data.exists()
-    assert kept.exists()
+    assert not list(kept.parent.iterdir())
     plane.kubectl("delete", "apiservice/v1.metrics.example.org")
 
 
@@ -75,7 +76,27 @@ def test_declined_recovery_can_be_repeated_after_a_compaction(plane, namespace, 
     repeated = orchestrator(plane, *shlex.split(declined.next_step)[1:], state=state)
     assert repeated.code == 0, repeated
     assert get(plane, "cm/gone", namespace)
-    assert len(kept_files(state)) == 1
+    assert not kept_files(state)
+    again = orchestrator(plane, *shlex.split(declined.next_step)[1:], state=state)
+    assert "once all its objects are back" in again.error
+
+
+def test_kept_snapshot_stays_until_the_unselected_objects_are_back_too(plane, namespace, run, state):
+    for name in ("first", "second"):
+        create(plane, "ConfigMap", name, namespace=namespace)
+    plane.kubectl("delete", "namespace", namespace)
+    point = f"--at=before:namespace/{namespace}"
+    assert run("recover", "cm/second", "-n", namespace, point, "--dry-run").code == 0
+    (kept,) = kept_files(state)
+    own_copy = shutil.copy(kept, kept.with_name("mine.db"))
+
+    partial = run("recover", "cm/second", "-n", namespace, "--snapshot", kept, "--confirm", NAME)
+    assert f"not recovered: configmaps {namespace}/first" in " ".join(partial.out.split())
+    assert run("recover", "-n", namespace, "--snapshot", own_copy, "--confirm", NAME).code == 0
+    assert run("recover", "-n", namespace, "--snapshot", kept, "--dry-run").code == 0
+    assert kept.exists()
+    assert run("recover", "-n", namespace, "--snapshot", kept, "--confirm", NAME).code == 0
+    assert kept_files(state) == [own_copy]
 
 
 def test_value_from_before_an_earlier_accident_is_not_recovered_unasked(plane, namespace, run, state):

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from harness.kubernetes_objects import AMBIGUOUS_YAML
-from orchestrator.adapters.config.yaml import write_yaml
+from orchestrator.adapters.config.yaml_writer import write_yaml
 
 
 @pytest.mark.parametrize("text", AMBIGUOUS_YAML)
@@ -15,6 +15,23 @@ def test_ambiguous_string_is_quoted(text: str) -> None:
     scalars = [token for token in yaml.scan(written) if isinstance(token, yaml.ScalarToken)]
     assert [(token.value, token.plain) for token in scalars] == [(text, False)] * 2
     assert written.replace("\n", "").isprintable()
+
+
+@pytest.mark.parametrize("text", ["a 😀\nb\n", "\ud800", "", " a\n\n", "\x00"])
+def test_unusual_text_and_other_scalars_are_read_back(text: str) -> None:
+    value = {text: [text, None, True, 1e30, 2**70, [], {}]}
+    assert yaml.safe_load(write_yaml(value)) == value
+
+
+def test_emoji_does_not_cost_a_file_its_lines() -> None:
+    assert write_yaml({"a": "😀\nb\n"}) == "a: |\n  😀\n  b\n"
+
+
+def test_depth_has_no_limit() -> None:
+    value: object = "end"
+    for _ in range(1100):
+        value = [value]
+    assert write_yaml(value) == f"{'- ' * 1100}end\n"
 
 
 def test_unambiguous_string_is_not_quoted() -> None:
