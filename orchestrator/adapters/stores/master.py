@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import (
     CHECKSUM_SUFFIX,
@@ -26,30 +26,48 @@ from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.text import to_int
 from orchestrator.core.timeouts import HASH_S, QUERY_S
 from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
+from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_parse_memory
 from orchestrator.ports import HostReadError, Remote
 
 _HEADER = re.compile(r"(?:^|\n)==> '?\./(.+?)'? <==\n")
 """What `head -v` prints before each file."""
+_FILES_PER_QUERY = 1000
+"""The metadata of this many backups takes a quarter of what one response may."""
+_MAX_LISTING_MEMORY_BYTES = 8 * MAX_PARSE_MEMORY_BYTES
+"""By the same pessimistic estimate, this allows over 30,000 backups."""
 
 
 async def list_master_backups(
     remote: Remote, directory: str, scripts: Mapping[str, str], cluster: str = ""
 ) -> tuple[StoredBackup, ...]:
     """Return the backups in a directory on a master, optionally only those of one cluster. Raises UsageError."""
-    values: dict[str, str | tuple[str, ...]] = {"folder": directory, "bytes": str(MAX_METADATA_BYTES)}
-    script = Script(file="observe/backups.sh", values=values, timeout_s=QUERY_S)
+    values = {"folder": directory, "bytes": str(MAX_METADATA_BYTES), "limit": str(_FILES_PER_QUERY)}
+    script = Script(file="observe/backups.sh", values={**values}, timeout_s=QUERY_S)
     output = await remote.query(script.command(scripts[script.file]))
     if output.exit_code != 0:
         raise UsageError(f"{remote.name}: cannot list {directory}: {output.reason}")
     facts = parse_facts(output.text)
-    sizes = re.findall(r"^([0-9]+) (-?[0-9]+) \./(.+)$", facts.get("sizes", ""), re.MULTILINE)
-    _, *parts = _HEADER.split(facts.get("metadata", ""))
-    texts = dict(zip(parts[::2], parts[1::2], strict=True))
+    rows = re.findall(r"^([0-9]+) (-?[0-9]+) \./(.+)$", facts.get("sizes", ""), re.MULTILINE)
+    rows = [(size, modified, file) for size, modified, file in rows if is_backup_of(file, cluster)]
+    if "metadata" in facts:
+        texts = _split_files(facts["metadata"])
+    else:
+        names = [metadata_path_for(file) for _, _, file in rows]
+        texts = await MasterDirectory(remote, directory, scripts).read_metadata_files(names)
     return tuple(
         describe_stored_backup(file, to_int(size), texts.get(metadata_path_for(file), "").encode(), to_int(modified))
-        for size, modified, file in sizes
-        if is_backup_of(file, cluster)
+        for size, modified, file in rows
     )
+
+
+def _split_files(text: str) -> dict[str, str]:
+    _, *parts = _HEADER.split(text)
+    return dict(zip(parts[::2], parts[1::2], strict=True))
+
+
+def _in_batches(names: Sequence[str]) -> Iterator[tuple[str, ...]]:
+    for first in range(0, len(names), _FILES_PER_QUERY):
+        yield tuple(names[first : first + _FILES_PER_QUERY])
 
 
 class MasterDirectory:
@@ -77,10 +95,27 @@ class MasterDirectory:
         output = await self._query(Script(file="observe/head.sh", values={"path": path, "bytes": str(size_bytes)}))
         return output.stdout
 
+    async def read_metadata_files(self, names: Sequence[str]) -> dict[str, str]:
+        """Return the text of each file that exists. Raises UsageError."""
+        texts: dict[str, str] = {}
+        memory_bytes = 0
+        for batch in _in_batches(names):
+            values: dict[str, str | tuple[str, ...]] = {"folder": self._path, "names": batch}
+            values["bytes"] = str(MAX_METADATA_BYTES)
+            output = await self._query(Script(file="observe/metadata.sh", values=values, timeout_s=QUERY_S))
+            memory_bytes += estimate_parse_memory(output.stdout)
+            if memory_bytes > _MAX_LISTING_MEMORY_BYTES:
+                problem = f"{self._remote.name}: cannot list {self._path}: it has too many backups"
+                raise UsageError(f"{problem} ({len(names):,}); specify a file in it")
+            texts |= _split_files(output.text)
+        return texts
+
     async def find_untrusted(self, names: Sequence[str]) -> dict[str, str]:
-        script = Script(file="observe/writers.sh", values={"folder": self._path, "names": tuple(names)})
-        unprintable = {name: "its name is not printable" for name in names if not name.isprintable()}
-        return read_untrusted((await self._query(script)).text) | unprintable
+        reasons: dict[str, str] = {}
+        for batch in _in_batches(names):
+            script = Script(file="observe/writers.sh", values={"folder": self._path, "names": batch})
+            reasons |= read_untrusted((await self._query(script)).text)
+        return reasons | {name: "its name is not printable" for name in names if not name.isprintable()}
 
     async def _query(self, script: Script) -> Output:
         return await self._run(script.command(self._scripts[script.file]))

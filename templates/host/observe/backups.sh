@@ -1,6 +1,7 @@
 # Lists the backups in a directory with their sizes and times, and prints their metadata. Changes nothing.
-# values: folder bytes
+# values: folder bytes limit
 #   bytes   how much of each metadata file to read at most
+#   limit   with more files than this, print no metadata, which would be too much for one response
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/hung_mounts.sh" %}
 if ! responds 10 "$folder"; then
@@ -24,6 +25,9 @@ metadata_files() {
 # There may be thousands, so no file gets a process of its own. Retention may delete one meanwhile.
 begin_fact sizes
 backup_files | xargs -0 -r stat -L -c '%s %Y %n' 2>/dev/null
-begin_fact metadata
-metadata_files | xargs -0 -r head -v -c "$bytes" 2>/dev/null
+set -- *.db *.db.*
+if [ "$#" -le "$limit" ]; then
+    begin_fact metadata
+    metadata_files | xargs -0 -r head -v -c "$bytes" 2>/dev/null
+fi
 end_fact

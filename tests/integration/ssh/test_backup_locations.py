@@ -55,6 +55,7 @@ from orchestrator.core.backups.locations import (
     parse_snapshot,
 )
 from orchestrator.core.scripts import Scripts
+from orchestrator.core.text import format_utc
 from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UnreachableError, UsageError
 from orchestrator.ports import BackupStore
@@ -251,6 +252,24 @@ async def test_snapshot_on_master_is_read_with_its_metadata(home: Path, sshd: Ss
         with pytest.raises(RefusedError, match="does not match its checksum file"):
             async with loaded(f"master-1:{tmp_path}/without.db", cluster):
                 pass
+
+
+async def test_latest_is_found_among_thousands_of_backups(home: Path, sshd: Sshd, tmp_path: Path) -> None:
+    declared = inventory(host(sshd, state=tmp_path)).model_copy(update={"cluster": CLUSTER})
+    directory = tmp_path / "backups"
+    (tmp_path / f"backup-{CLUSTER}.sh").write_text(f"state='{tmp_path}' folder='{directory}'")
+    directory.mkdir()
+    metadata = format_metadata(backup_metadata(b"x"))
+    names = [make_backup_name(CLUSTER, format_utc(1_700_000_000 + hour * 3600)) for hour in range(9000)]
+    for name in names:
+        (directory / f"{name}.db").write_bytes(b"x")
+        (directory / f"{name}.json").write_text(metadata)
+    (directory / f"{names[-1]}.json").unlink()  # it is still being written
+    async with ConnectionPool(declared, read_templates(), None) as pool:
+        opened = await pool.open(["master-1"])
+        cluster = Cluster(declared, KUBLR, Scripts(read_templates()), opened, SystemClock(), QuietReporter())
+        latest = await locate_snapshot(parse_snapshot("latest"), Session.on(cluster))
+    assert str(latest) == f"master-1:{directory}/{names[-2]}.db"
 
 
 async def test_newest_backup_in_master_directory_is_chosen(home: Path, sshd: Sshd, tmp_path: Path) -> None:

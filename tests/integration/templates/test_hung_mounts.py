@@ -63,7 +63,7 @@ def test_queries_of_a_hung_directory_say_so(host):
     folder, script = str(host.root / "mnt/backups"), host.state / "backup-a.sh"
     script.write_text(f"folder='{folder}'\n")
     for file, values in {
-        "observe/backups.sh": {"folder": folder, "bytes": "1"},
+        "observe/backups.sh": {"folder": folder, "bytes": "1", "limit": "1"},
         "observe/timer.sh": {"files": (str(script),)},
         "observe/stray_data.sh": {"data": folder},
     }.items():
