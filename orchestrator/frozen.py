@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, Self, get_origin
 
-from pydantic import BaseModel, ConfigDict, PlainSerializer
+from pydantic import BaseModel, ConfigDict, FailFast, PlainSerializer
 
 HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="json")]
 """The result of etcd's HashKV. It is not a quantity, so it is written to JSON as a string, like IDs and hashes."""
@@ -14,6 +14,15 @@ HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="jso
 
 class Frozen(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+
+    @classmethod
+    def __pydantic_init_subclass__(cls, **options: Any) -> None:
+        """Stop at a list's first invalid item. The errors of a million empty objects would take gigabytes."""
+        super().__pydantic_init_subclass__(**options)
+        for field in cls.model_fields.values():
+            # A field with rules of its own is one that people write, and they want to see every fault.
+            if get_origin(field.annotation) is tuple and not field.metadata:
+                field.metadata.append(FailFast())
 
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Raise TypeError for an unknown field, which pydantic would accept and then leave out of the JSON."""

@@ -11,7 +11,7 @@ from collections import ChainMap
 from collections.abc import Iterator, Mapping, MutableMapping
 from dataclasses import replace
 
-from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory
+from orchestrator.core.inventory.ansible_groups import MAX_SHELL_CHARACTERS, VAULT_MARKER, AnsibleInventory
 from orchestrator.core.inventory.ansible_roles import (
     BASTIONS_PATTERN,
     GroupChoice,
@@ -199,6 +199,9 @@ class _HostReader:
         )
 
     def _split_arguments(self, name: str) -> list[str]:
+        if len(self._value(name)) > MAX_SHELL_CHARACTERS:
+            self.left_out[name] = "it is too long"
+            return []
         try:
             return shlex.split(re.sub(r"\s", " ", self._value(name)))  # shlex does not split at a no-break space
         except ValueError:

@@ -150,7 +150,9 @@ def junit_xml(action: str, results: Sequence[ClusterResult]) -> str:
     numbers = {"tests": len(results), "failures": counts[ClusterVerdict.BAD], "errors": counts[ClusterVerdict.FAILED]}
     suite = Xml.Element("testsuite", {"name": name} | {key: str(number) for key, number in numbers.items()})
     for result in results:
-        case = Xml.SubElement(suite, "testcase", classname=name, name=result.cluster, time=f"{result.took_s:.1f}")
+        case = Xml.SubElement(
+            suite, "testcase", classname=name, name=printable(result.cluster), time=f"{result.took_s:.1f}"
+        )
         if not result.verdict.is_failure:
             Xml.SubElement(case, "system-out").text = printable(result.what)
         else:

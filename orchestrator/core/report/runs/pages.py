@@ -20,7 +20,7 @@ from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.report.backups.rehearsal import rehearsal_lines
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.runs.stored_report import RunReport, phase_rows
-from orchestrator.core.text import format_duration, format_utc
+from orchestrator.core.text import format_duration, format_utc, strip_controls
 
 HTML_TEMPLATE, MARKDOWN_TEMPLATE = "report/report.html", "report/report.md"
 MAX_TIMELINE_HOSTS = 60
@@ -130,6 +130,7 @@ def _load_template(templates: Mapping[str, str], name: str) -> Template:
         loader=DictLoader(dict(templates)),
         autoescape=name.endswith(".html"),
         undefined=StrictUndefined,
+        finalize=_without_controls,
         trim_blocks=True,
         lstrip_blocks=True,
     )
@@ -191,6 +192,13 @@ def _rehearsal_bars(rehearsal: Rehearsal) -> Iterator[TimelineBar]:
         width = seconds / total_s * TIMELINE_WIDTH
         yield TimelineBar(round(x, 1), round(width, 1), kind, f"{name}, {format_duration(seconds)}")
         x += width
+
+
+def _without_controls(value: object) -> object:
+    """Keep a file name's escapes, and its bytes that are not UTF-8, out of a page."""
+    if isinstance(value, str):
+        return type(value)(strip_controls(value))  # `Markup` must not be escaped again
+    return value
 
 
 def _html_prose(text: str) -> str:

@@ -196,3 +196,11 @@ def test_html_page_names_the_snapshot_at_the_top() -> None:
     top = render_report(read_templates(), HTML_TEMPLATE, report_of(plan)).partition("<h2>")[0]
     assert plan.snapshot_path in top
     assert f"revision {plan.snapshot.revision}" in top
+
+
+def test_escapes_in_a_file_name_do_not_reach_a_page() -> None:
+    plan = builders.plan().model_copy(update={"snapshot_path": "/backups/a\x1b[31m\x07.db"})
+    for template in (HTML_TEMPLATE, MARKDOWN_TEMPLATE):
+        page = render_report(read_templates(), template, report_of(plan))
+        assert "31m?.db" in page
+        assert "\x1b" not in page
