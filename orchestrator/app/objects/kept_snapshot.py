@@ -19,7 +19,7 @@ from orchestrator.app.session.ids import cluster_directory
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import save_snapshot
-from orchestrator.core.objects.unrecovered import Unrecovered, related_deletions, worth_recovering
+from orchestrator.core.objects.unrecovered import Unrecovered, worth_recovering
 from orchestrator.errors import Change, OrchestratorError, UsageError
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen
@@ -127,15 +127,14 @@ def kept_path(cluster: str, deletion: str, kube_system: bytes) -> Path:
 def find_deleted(
     earlier: Path, present: Path, keys: EncryptionKeys, namespaces: Collection[str] | None
 ) -> set[ObjectKey]:
-    """Return the related objects that only the earlier snapshot has, and that someone may want back."""
+    """Return the objects that only the earlier snapshot has, and that someone may want back."""
     before = ObjectStore(open_snapshot(earlier).keys)
     deleted = before.object_keys() - ObjectStore(open_snapshot(present).keys).object_keys()
-    served = [key for key in deleted if api_resource(key.resource) and key.resource not in NOT_SERVED]
-    related = related_deletions(served, namespaces)
-    directories = {ObjectQuery(key.resource, key.namespace) for key in related}
-    stored = [entry for entry in before.find(*directories) if entry.key in related and entry.value]
+    served = {key for key in deleted if api_resource(key.resource) and key.resource not in NOT_SERVED}
+    directories = {ObjectQuery(key.resource, key.namespace) for key in served}
+    stored = [entry for entry in before.find(*directories) if entry.key in served and entry.value]
     decoded = decode_objects(stored, keys, secrets=False)
-    return worth_recovering({one.key: {"metadata": {}} if one.fault else one.value for one in decoded})
+    return worth_recovering({one.key: {"metadata": {}} if one.fault else one.value for one in decoded}, namespaces)
 
 
 def _directory() -> Path:

@@ -7,13 +7,19 @@ unclassified. The result depends on that one write alone, so it is the same in e
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any
 
 from orchestrator.core.changes.changes import ROUTINE_RESOURCES, ChangeVerb
-from orchestrator.core.objects.authors import Author, has_set_owner, is_control_plane, managers_of, writes_status
+from orchestrator.core.objects.authors import (
+    Author,
+    has_set_owner,
+    is_control_plane,
+    is_peoples_tool,
+    managers_of,
+    writes_status,
+)
 from orchestrator.core.objects.derived import USUALLY_DERIVED, presumed_source
 from orchestrator.core.objects.differences import diff_for_reading, without_bookkeeping
 from orchestrator.kubernetes.registry import ObjectKey
@@ -33,8 +39,6 @@ DISPOSABLE = _MAINTAINED_BY_CONTROLLERS | ROUTINE_RESOURCES | {"jobs", "pods", "
 _AUTOMATIC_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
 _MANUAL_TAINT = "node.kubernetes.io/out-of-service"
 _AUTOMATIC_API_SERVICE = "kube-aggregator.kubernetes.io/automanaged"
-_PEOPLES_TOOL = re.compile(r"kubectl.*|[Hh]elm|k9s|kubeadm|orchestrator|(argocd|helm|kustomize)-controller")
-"""The tools that people run, and those that apply what people have committed."""
 _CSI_SIDECARS = ("csi-attacher", "csi-provisioner", "csi-resizer")
 _PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 _DISK_FIELDS = (
@@ -56,7 +60,7 @@ def find_origin(key: ObjectKey, verb: ChangeVerb, author: Author, before: Object
     """``value`` is the written object, or else the deleted one. ``before`` is None if it is unknown."""
     if is_control_plane(author.name) or _is_automatic(key, verb, value):
         return AuthorKind.CONTROLLER
-    if _PEOPLES_TOOL.fullmatch(author.name):
+    if is_peoples_tool(author.name):
         return AuthorKind.PERSON
     if _is_upkeep(key, verb, author, before, value):
         return AuthorKind.CONTROLLER

@@ -22,6 +22,8 @@ _CONTROL_PLANE_MANAGER = re.compile(
 
 A suffix is not evidence: `argocd-controller` applies what people wrote. Source: pkg/ in kubernetes/kubernetes 1.34.
 """
+_PEOPLES_TOOL = re.compile(r"kubectl.*|[Hh]elm|k9s|kubeadm|orchestrator|(argocd|helm|kustomize)-controller")
+"""The tools that people run, and those that apply what people have committed."""
 _CLOCK_SLACK_S = 2.0
 """A manager's time is truncated to whole seconds, and comes from another master's clock."""
 
@@ -36,6 +38,10 @@ class Author(NamedTuple):
 
 def is_control_plane(manager: str) -> bool:
     return _CONTROL_PLANE_MANAGER.fullmatch(manager) is not None
+
+
+def is_peoples_tool(manager: str) -> bool:
+    return _PEOPLES_TOOL.fullmatch(manager) is not None
 
 
 def find_author(

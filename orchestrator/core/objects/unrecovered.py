@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from orchestrator.core.objects.authors import is_peoples_tool, managers_of
 from orchestrator.core.objects.owners import live_uid, owner_references
 from orchestrator.core.objects.recovery import (
     NAMESPACES,
+    PVCS,
     WRITE_ACTIONS,
     ObjectsByKey,
     RecoveryAction,
@@ -21,6 +23,8 @@ from orchestrator.core.objects.recovery import (
 )
 from orchestrator.core.objects.skip_rules import objects_to_skip
 from orchestrator.kubernetes.registry import ObjectKey
+
+_DATA_RESOURCES = ("secrets", "configmaps", PVCS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,20 +69,28 @@ def _is_back(item: RecoveryItem, outcome: RecoveryOutcome | None) -> bool:
     return True
 
 
-def related_deletions(deleted: Collection[ObjectKey], namespaces: Collection[str] | None) -> set[ObjectKey]:
-    """Return the deleted objects that may belong to the accident in these namespaces, which are None if unknown.
+def worth_recovering(deleted: ObjectsByKey, namespaces: Collection[str] | None) -> set[ObjectKey]:
+    """Return the deleted objects that someone may want back. The recovery's namespaces are None if they are unknown.
 
-    Elsewhere, a cluster deletes objects all the time, such as Calico's record of each pod's address. But one command
-    often deletes several namespaces.
+    A cluster deletes objects all the time, such as Calico's record of each pod's address. If those counted, the file
+    would stay for good.
+
+        the object                                            counts
+        is one that `recover` skips                           no
+        was written by a person's tool                        yes
+        is in neither those namespaces nor a deleted one      no
+        has an owner                                          if it holds data, which its owner may not have
+        any other                                             yes
     """
-    if namespaces is None:
-        return set(deleted)
-    deleted_namespaces = {key for key in deleted if key.resource == NAMESPACES}
-    names = {key.name for key in deleted_namespaces}.union(filter(None, namespaces))
-    return deleted_namespaces | {key for key in deleted if key.namespace in names}
-
-
-def worth_recovering(values: ObjectsByKey) -> set[ObjectKey]:
-    """Leave out what the cluster recreates, and what has an owner, which either exists or is counted itself."""
-    skipped = objects_to_skip(values)
-    return {key for key, value in values.items() if key not in skipped and not owner_references(value)}
+    deleted_namespaces = {key.name for key in deleted if key.resource == NAMESPACES}
+    hit_namespaces = deleted_namespaces.union(filter(None, namespaces or ()))
+    skipped = objects_to_skip(deleted)
+    wanted = set()
+    for key, value in deleted.items():
+        if key in skipped:
+            continue
+        is_near = namespaces is None or key.namespace in hit_namespaces or key.resource == NAMESPACES
+        is_replaceable = bool(owner_references(value)) and key.resource not in _DATA_RESOURCES
+        if any(map(is_peoples_tool, managers_of(value))) or (is_near and not is_replaceable):
+            wanted.add(key)
+    return wanted

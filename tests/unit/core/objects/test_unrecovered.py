@@ -2,9 +2,11 @@
 
 import random
 
+import pytest
+
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
-from orchestrator.core.objects.unrecovered import Unrecovered, related_deletions
+from orchestrator.core.objects.unrecovered import Unrecovered, worth_recovering
 from orchestrator.kubernetes.registry import ObjectKey
 
 KEYS = [ObjectKey("secrets", "shop", name) for name in "abc"]
@@ -46,8 +48,25 @@ def test_last_manual_step_still_finds_the_file():
     assert not midway.after(plan_of({KEYS[0]: "back"}), None, "typed", has_steps=False).commands
 
 
-def test_routine_deletions_elsewhere_do_not_count_but_a_second_namespace_does():
-    related = {KEYS[0], ObjectKey("namespaces", "", "pay"), ObjectKey("secrets", "pay", "a")}
-    routine = {ObjectKey("ipamhandles.crd.projectcalico.org", "", "a"), ObjectKey("secrets", "ci", "a")}
-    assert related_deletions(related | routine, {"", "shop"}) == related
-    assert related_deletions(related | routine, None) == related | routine
+OWNED = {"ownerReferences": [{"apiVersion": "example.com/v1", "kind": "Database", "uid": "1", "controller": True}]}
+APPLIED = {"managedFields": [{"manager": "kubectl-client-side-apply"}]}
+
+
+@pytest.mark.parametrize(
+    ("resource", "namespace", "metadata", "counts"),
+    [
+        ("services", "shop", {}, True),
+        ("services", "deleted", {}, True),
+        ("services", "other", {}, False),
+        ("services", "other", APPLIED, True),
+        ("clusterroles", "", APPLIED, True),
+        ("ipamhandles.crd.projectcalico.org", "", {}, False),
+        ("services", "shop", OWNED, False),
+        ("secrets", "shop", OWNED, True),
+        ("leases", "shop", APPLIED, False),
+    ],
+)
+def test_only_routine_deletions_do_not_count(resource, namespace, metadata, counts):
+    key = ObjectKey(resource, namespace, "a")
+    deleted = {key: {"metadata": metadata}, ObjectKey("namespaces", "", "deleted"): {"metadata": {}}}
+    assert (key in worth_recovering(deleted, {"", "shop"})) is counts
