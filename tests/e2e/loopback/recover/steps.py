@@ -21,14 +21,14 @@ def recover(plane, snapshot, *selection):
     return orchestrator(plane, "recover", "--snapshot", snapshot, keys, *selection, *access(plane))
 
 
-def follow_steps(plane, ended):
+def follow_steps(plane, ended, state=None):
     for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("manual steps")[1], re.MULTILINE):
         program, *words = shlex.split(line)
         if program == "kubectl":
             path = {"PATH": str(plane.programs["kubectl"].parent)}
             subprocess.run(["/bin/sh", "-c", line], check=True, cwd=plane.folder, env=path, timeout=120)
         else:
-            repeated = orchestrator(plane, *words)
+            repeated = orchestrator(plane, *words, state=state)
             assert repeated.code == 0, repeated
 
 

@@ -54,7 +54,7 @@ def test_steps_for_a_held_namespace_outlast_a_compaction(plane, namespace, run, 
     assert kept.name in blocked.out
 
     plane.compact()
-    follow_steps(plane, blocked)
+    follow_steps(plane, blocked, state)
     assert get(plane, "cm/gone", namespace)
     assert_bound(plane, namespace)
     assert data.exists()
