@@ -237,5 +237,15 @@ def without_deletion_mark(value: bytes) -> bytes:
     return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, _replace_field(stored, METADATA.number, metadata))
 
 
+def with_empty_spec(value: bytes) -> bytes:
+    """Return a protobuf value whose kind has a spec, with nothing in that. Raises ``ObjectError``."""
+    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
+    try:
+        emptied = _replace_field(wire.nested(envelope, _RAW), SPEC.number, b"")
+    except wire.WireError as error:
+        raise ObjectError(f"the object is damaged: {error}") from error
+    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, emptied)
+
+
 def _replace_field(message: memoryview, number: int, content: bytes) -> bytes:
     return wire.encode(*((field, content if field == number else value) for field, value in wire.fields(message)))

@@ -32,8 +32,13 @@ from orchestrator.kubernetes.fields import (
 from orchestrator.reasons import reason_for
 
 Json = Any
+_Parts = dict[tuple[str, int, bytes], Json]
+"""Decoded messages, by their type, their depth and their bytes."""
 _EMPTY = memoryview(b"")
 _MAX_DEPTH = 64
+_SHARED_PARTS = 2048
+_MAX_SHARED_BYTES = 4096
+"""With ``_SHARED_PARTS``, this limits the memory of the parts that objects share."""
 
 
 class StructField(NamedTuple):
@@ -46,12 +51,16 @@ class StructField(NamedTuple):
             that protobuf wraps in a message.
         may_be_absent: Whether an absent field has no default to decode: it is a pointer, is omitted if it is empty, or
             is a struct that the writing Kubernetes release did not have yet.
+        read_scalar: Decodes the value, if it is a scalar.
+        omits_empty: Whether JSON lacks the field if it is empty.
     """
 
     name: str
     flags: str
     kind: str
-    may_be_absent: bool = False
+    may_be_absent: bool
+    read_scalar: Callable[[wire.Value | None], Json] | None
+    omits_empty: bool
 
 
 class UnknownField(NamedTuple):
@@ -78,6 +87,7 @@ class Schema:
     def __init__(self, kinds: Mapping[str, str], structs: Mapping[str, Sequence[str]]) -> None:
         self._kinds, self._structs = kinds, structs
         self._fields: dict[str, dict[int, StructField]] = {}
+        self._shared_parts: _Parts = {}
 
     @cached_property
     def kinds_with_spec_and_status(self) -> frozenset[str]:
@@ -88,10 +98,11 @@ class Schema:
             if {number: field.name for number, field in self.fields(name).items()} == dict((METADATA, SPEC, STATUS))
         )
 
-    def decode(self, value: bytes, *, only_metadata: bool = False) -> DecodedObject:
+    def decode(self, value: bytes, *, shares_parts: bool = False) -> DecodedObject:
         """Decode a stored value. Raises ``ObjectError`` if it is encrypted, damaged, or of an unknown kind.
 
-        With ``only_metadata``, the other fields may be left out.
+        ``shares_parts`` is for a caller that only looks at many similar objects. It must not change the result, whose
+        list of unknown fields is incomplete.
         """
         if not value.startswith(PROTOBUF_PREFIX):
             decoded = read_document(value)
@@ -102,12 +113,9 @@ class Schema:
         if type_name not in self._kinds:
             raise ObjectError(f"{type_name} is not a known kind")
         version, kind = type_name.split(" ")
-        decoder = _ObjectDecoder(self)
+        decoder = _SharingDecoder(self, self._shared_parts) if shares_parts else _ObjectDecoder(self)
         try:
-            if only_metadata:
-                decoded = {"metadata": decoder.struct("meta/v1.ObjectMeta", wire.nested(message, 1), "metadata.")}
-            else:
-                decoded = decoder.struct(self._kinds[type_name], message, "")
+            decoded = decoder.struct(self._kinds[type_name], message, "")
         except (wire.WireError, struct.error, OverflowError) as error:
             raise ObjectError(f"the object is damaged: {reason_for(error, 'a number is invalid')}") from error
         unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())
@@ -117,10 +125,7 @@ class Schema:
         """Return the fields of a struct by number. The table's lines are parsed on first use."""
         if name not in self._fields:
             parsed = (line.split(" ", 3) for line in self._structs.get(name, ()))
-            self._fields[name] = {
-                int(number): StructField(field.removeprefix("-"), flags, kind, _may_be_absent(flags, kind))
-                for number, field, flags, kind in parsed
-            }
+            self._fields[name] = {int(number): _struct_field(*columns) for number, *columns in parsed}
         return self._fields[name]
 
 
@@ -148,10 +153,13 @@ class _ObjectDecoder:
                 if field.flags == "p":
                     decoded[field.name] = None
                 continue
-            value = self._value(field.kind, occurrences or [], f"{path}{field.name}.")
+            if occurrences and field.read_scalar:  # most fields take this shortcut
+                value = field.read_scalar(occurrences[-1])
+            else:
+                value = self._value(field.kind, occurrences or [], f"{path}{field.name}.")
             if not field.name:
                 decoded |= value or {}
-            elif not _is_omitted(field, value):
+            elif value or not _is_omitted(field, value):
                 decoded[field.name] = value
         return decoded
 
@@ -173,10 +181,12 @@ class _ObjectDecoder:
             return scalar(value)
         if kind.startswith("items "):  # protobuf wraps a named Go slice type in a message with one repeated field
             return [self._single(kind[6:], item, path) for _, item in wire.fields(_message(value))]
+        return self._nested(kind, _message(value), path)
+
+    def _nested(self, kind: str, message: memoryview, path: str) -> Json:
         self._depth += 1
         if self._depth > _MAX_DEPTH:
             raise ObjectError(f"the object is nested deeper than {_MAX_DEPTH} levels")
-        message = _message(value)
         if custom := _CUSTOM_JSON.get(kind):
             decoded = custom(message)
         elif "JSONSchemaPropsOr" in kind:
@@ -194,16 +204,46 @@ class _ObjectDecoder:
         return parts.get("JSONSchemas") or parts.get("Property") or parts["Schema"]
 
 
+class _SharingDecoder(_ObjectDecoder):
+    """Reuses the parts that it has recently decoded from the same bytes.
+
+    An update repeats most of the value that it replaces, and the objects of a workload repeat one another.
+    """
+
+    def __init__(self, schema: Schema, parts: _Parts) -> None:
+        super().__init__(schema)
+        self._parts = parts
+
+    def _nested(self, kind: str, message: memoryview, path: str) -> Json:
+        if len(message) > _MAX_SHARED_BYTES:
+            return super()._nested(kind, message, path)
+        key = (kind, self._depth, message.tobytes())
+        if key in self._parts:
+            return self._parts[key]
+        part = super()._nested(kind, message, path)
+        if len(self._parts) >= _SHARED_PARTS:
+            self._parts.clear()
+        self._parts[key] = part
+        return part
+
+
+def _struct_field(name: str, flags: str, kind: str) -> StructField:
+    omits_empty = "o" in flags and "p" not in flags
+    return StructField(
+        name.removeprefix("-"), flags, kind, _may_be_absent(flags, kind), _SCALARS.get(kind), omits_empty
+    )
+
+
 def _may_be_absent(flags: str, kind: str) -> bool:
     is_omitted = "o" in flags and (kind in _SCALARS or kind.startswith(("[]", "map ")))
     return is_omitted or "p" in flags or "." in kind.partition(" ")[0]
 
 
 def _is_omitted(field: StructField, value: Json) -> bool:
-    """Return whether Go omits the field from JSON. ``omitempty`` never omits a struct."""
-    if "z" in field.flags and value in (None, {}):
+    """Return whether Go omits a field with this empty value from JSON. ``omitempty`` never omits a struct."""
+    if field.omits_empty and value != {}:
         return True
-    return "o" in field.flags and "p" not in field.flags and value in ("", 0, None, []) and value != {}
+    return "z" in field.flags and value in (None, {})
 
 
 def _message(value: wire.Value | None) -> memoryview:

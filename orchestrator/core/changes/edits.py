@@ -16,21 +16,20 @@ from orchestrator.core.objects.authors import Author, find_author, time_within
 from orchestrator.core.objects.derived import USUALLY_DERIVED
 from orchestrator.kubernetes.fields import (
     ENCRYPTED_PREFIX,
+    PROTOBUF_PREFIX,
     Decrypt,
     ObjectError,
     is_being_deleted,
     without_deletion_mark,
     without_keys,
 )
+from orchestrator.kubernetes.metadata import read_metadata
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
-from orchestrator.kubernetes.status_updates import read_status_update
+from orchestrator.kubernetes.status_updates import read_status_update, without_same_spec
 
 Json = Any
 Object = Mapping[str, Json]
-
-_RECENT_VALUES = 32
-"""The value that a write replaces was often decoded a moment ago, as the result of the write before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +40,17 @@ class ObjectReader:
     def plaintext(self, value: bytes, etcd_key: bytes) -> bytes:
         return self.decrypt(value, etcd_key) if value.startswith(ENCRYPTED_PREFIX) else value
 
-    def read(self, value: bytes | None, etcd_key: bytes, *, only_metadata: bool = False) -> Object | None:
+    def read(
+        self, value: bytes | None, etcd_key: bytes, *, only_metadata: bool = False, shares_parts: bool = False
+    ) -> Object | None:
         """Return the object, or None if there is no value, or it cannot be decrypted or decoded."""
         if not value:
             return None
         try:
-            decoded, _ = self.schema.decode(self.plaintext(value, etcd_key), only_metadata=only_metadata)
+            plain = self.plaintext(value, etcd_key)
+            if only_metadata and plain.startswith(PROTOBUF_PREFIX):
+                return {"metadata": read_metadata(plain)}
+            decoded, _ = self.schema.decode(plain, shares_parts=shares_parts)
         except ObjectError:
             return None
         return decoded if isinstance(decoded.get("metadata"), dict) else None
@@ -113,7 +117,6 @@ def find_edits(
     """
     values: dict[bytes, bytes | None] = dict(earlier)
     key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
-    read = lru_cache(maxsize=_RECENT_VALUES)(reader.read)
     doubtful: dict[tuple[bytes, int], bytes | None] = {}
     for write in writes:
         if write.is_doubtful:
@@ -125,7 +128,7 @@ def find_edits(
         old = None if write.is_creation else values.get(write.key)
         values[write.key] = write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
-            yield _describe(key, write, old, reader, read)
+            yield _describe(key, write, old, reader)
 
 
 def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
@@ -135,16 +138,13 @@ def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
     return writes
 
 
-def _describe(
-    key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader, read: Callable[..., Object | None]
-) -> Edit:
+def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
     plain = reader.plaintext(write.value, write.key) if write.value else b""
-    if old and (same := read_status_update(reader.plaintext(old, write.key), plain, reader.schema)):
+    plain_old = reader.plaintext(old, write.key) if old else b""
+    if same := read_status_update(plain_old, plain, reader.schema):
         uid, owners = same
         return Edit(key, ChangeVerb.UPDATED, write, old, is_substantial=False, uid=uid, owners=owners)
-    only_metadata = not (old and plain) and key.resource != "persistentvolumes"  # `find_origin` reads a volume's spec
-    before = read(old, write.key, only_metadata=only_metadata) if old else None
-    after = read(write.value, write.key, only_metadata=only_metadata) if write.value else None
+    before, after = _read_compared(key, write.key, plain_old, plain, reader)
     edit = Edit(key, ChangeVerb.UPDATED, write, old)
     if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
         edit.verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
@@ -163,6 +163,19 @@ def _describe(
         edit.origin = find_origin(key, edit.verb, edit.author, before, value)
     _add_relations(edit, value, reader)
     return edit
+
+
+def _read_compared(
+    key: ObjectKey, etcd_key: bytes, old: bytes, new: bytes, reader: ObjectReader
+) -> tuple[Object | None, Object | None]:
+    """Decode as much of two decrypted values as it takes to tell who has made the write. Either may be empty."""
+    only_metadata = False
+    if key.resource != "persistentvolumes":  # `find_origin` reads a volume's spec
+        only_metadata = not (old and new)
+        old, new = without_same_spec(old, new, reader.schema)
+    before = reader.read(old, etcd_key, only_metadata=only_metadata, shares_parts=True)
+    after = reader.read(new, etcd_key, only_metadata=only_metadata, shares_parts=True)
+    return before, after
 
 
 def _add_relations(edit: Edit, value: Object, reader: ObjectReader) -> None:

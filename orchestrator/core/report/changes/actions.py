@@ -95,8 +95,8 @@ class ActionFormat:
     def _change(self, edit: Edit, action: Action, *, is_own: bool) -> ActionChange:
         etcd_key = edit.write.key
         stored = None if edit.verb.is_deletion else edit.write.value
-        old = self.reader.read(edit.old, etcd_key)
-        new = self.reader.read(stored, etcd_key)
+        old = self.reader.read(edit.old, etcd_key, shares_parts=True)
+        new = self.reader.read(stored, etcd_key, shares_parts=True)
         note = NO_EARLIER_VALUE if edit.lacks_old else ""
         for value, decoded in ((edit.old, old), (stored, new)):
             if value and decoded is None:
