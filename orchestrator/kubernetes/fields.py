@@ -61,7 +61,9 @@ def read_document(value: bytes) -> dict[str, Any]:
         return read_cbor(value)
     try:
         decoded = json.loads(value)
-    except (ValueError, RecursionError) as error:
+    except RecursionError as error:
+        raise ObjectError("the object is nested too deeply") from error
+    except ValueError as error:
         raise ObjectError("the value is neither protobuf, CBOR nor JSON") from error
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")

@@ -6,7 +6,6 @@ from xml.etree import ElementTree as Xml
 import pytest
 from pydantic import ValidationError
 
-from orchestrator.adapters.config.fleet_file import load_fleet
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.ansible_groups import AnsibleInventory, _read_sections
 from orchestrator.core.model.plan import Plan
@@ -34,14 +33,7 @@ def test_an_ansible_line_has_a_limit():
         _read_sections(AnsibleInventory(), f"[etcd]\nmaster-1 a='{'x' * 3_000_000}'\n")
 
 
-def test_escapes_in_a_name_do_not_reach_junit():
-    result = ClusterResult(cluster="a\x1b[31m.yml", inventory="", what="")
-    assert Xml.fromstring(junit_xml("status", [result]))[0].get("name") == "a?[31m.yml"
-
-
-def test_a_fleet_names_the_inventory_whose_path_is_not_utf8(tmp_path, monkeypatch):
-    (tmp_path / "fleet.yml").write_text("format: 1\nclusters:\n- inventories: '*.yml'\n")
-    # macOS cannot create such a file.
-    monkeypatch.setattr(type(tmp_path), "glob", lambda *_: [tmp_path / os.fsdecode(b"caf\xe9.yml")])
-    with pytest.raises(UsageError, match=r"caf.*is not valid UTF-8"):
-        load_fleet(tmp_path / "fleet.yml")
+@pytest.mark.parametrize(("name", "shown"), [(b"a\x1b[31m.yml", "a?[31m.yml"), (b"caf\xe9.yml", "caf?.yml")])
+def test_junit_is_valid_whatever_an_inventory_is_named(name, shown):
+    result = ClusterResult(cluster=os.fsdecode(name), inventory="", what=os.fsdecode(name))
+    assert Xml.fromstring(junit_xml("status", [result]).encode())[0].get("name") == shown

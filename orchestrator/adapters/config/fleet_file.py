@@ -12,7 +12,6 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import expand_path, read_text
 from orchestrator.adapters.config.yaml import read_yaml
-from orchestrator.adapters.user_file import require_utf8_name
 from orchestrator.core.backups.locations import LocalLocation, parse_location
 from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_error
 from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, FleetFile, parse_fleet
@@ -38,7 +37,6 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
         policy = _backup_policy(group, path.parent)
         for name in group.inventories:
             for inventory in _find_inventories(path, name):
-                require_utf8_name(str(inventory))
                 cluster = FleetCluster(str(inventory), policy, group.labels, group.zone)
                 clusters.setdefault(os.path.realpath(inventory), cluster)
     return tuple(clusters.values())

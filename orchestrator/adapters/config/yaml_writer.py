@@ -57,6 +57,7 @@ def _events(value: object) -> Iterator[yaml.Event]:
             yield item
         else:
             node = SafeRepresenter().represent_data(item)
+            assert isinstance(node, yaml.ScalarNode)
             yield _scalar_event(node.tag, node.value, node.style)
 
 
@@ -73,5 +74,5 @@ def _text_event(text: str) -> yaml.ScalarEvent:
 
 def _scalar_event(tag: str, text: str, style: str | None) -> yaml.ScalarEvent:
     """Tell the emitter whether the text has the right type without quotes, and with them."""
-    plain_tag = Resolver().resolve(yaml.ScalarNode, text, (True, False))
+    plain_tag = Resolver().resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
     return yaml.ScalarEvent(None, tag, (plain_tag == tag, tag == _TEXT_TAG), text, style=style)

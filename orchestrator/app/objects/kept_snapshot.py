@@ -14,6 +14,7 @@ from pathlib import Path
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import create_private_file
+from orchestrator.adapters.user_file import MAX_GENERATED_BYTES, read_file
 from orchestrator.app.objects.reading import decode_objects
 from orchestrator.app.session.ids import cluster_directory
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -56,7 +57,8 @@ class KeptSnapshot:
 
     def read_record(self) -> Unrecovered | None:
         try:
-            record = validate_stored(_Record, load_stored(self._record_path.read_bytes(), _RECORD_FORMAT))
+            content = read_file(self._record_path, MAX_GENERATED_BYTES)
+            record = validate_stored(_Record, load_stored(content, _RECORD_FORMAT))
         except (OSError, FormatError):
             return None
         return Unrecovered(frozenset(record.objects), frozenset(record.recovered), frozenset(record.commands))

@@ -43,8 +43,9 @@ def parse_source(
 async def load_source(request: SnapshotRequest | SalvageRequest, session: Session) -> ReadableSnapshot:
     require_utf8_name(str(session.inventory_path))
     if isinstance(request, SnapshotRequest):
-        require_utf8_name(request.typed)
-        return await load_snapshot(request, session)
+        snapshot = await load_snapshot(request, session)
+        require_utf8_name(snapshot.address)
+        return snapshot
 
     from orchestrator.app.salvage.command import salvage
 

@@ -106,6 +106,7 @@ def write_command_files(directory: Path, commands: list[str]) -> dict[str, str]:
 def write_rehearsal_report(directory: Path, address: str, rehearsal: Rehearsal) -> Path:
     """Write a rehearsal's report in all three formats, and return the path of the HTML page. Raises UsageError."""
     templates = read_templates()
+    address = address.encode(errors="replace").decode()  # a file's name may be Latin-1, which JSON cannot hold
     header = {"when": SystemClock().now_utc(), "who": f"{laptop_name()}, with orchestrator {release_label()}"}
     texts = {JSON_REPORT_FILE: rehearsal_json(address, rehearsal).model_dump_json(indent=2)}
     for extension in ("html", "md"):
