@@ -159,7 +159,8 @@ def test_file_that_others_could_have_written_is_in_doubt(host, path, mode, is_us
     assert earlier.files
     assert ["owner" in reason for reason in earlier.untrusted.values()] == ([] if is_used else [True])
     assert (find_other_writer(host.root / "root/a/b/etcd.db") is None) == is_used
-    listed = host.look("observe/writers.sh", folder=str(host.root / "root/a/b"), names=("etcd.db",))
+    (host.root / "root/a/b/other.db").touch(0o600)
+    listed = host.look("observe/writers.sh", folder=str(host.root / "root/a/b"), names=("other.db", "etcd.db"))
     assert ("etcd.db" not in listed.stdout) == is_used
 
 
