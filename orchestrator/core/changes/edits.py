@@ -31,6 +31,9 @@ from orchestrator.kubernetes.status_updates import read_status_update, without_s
 Json = Any
 Object = Mapping[str, Json]
 
+_RECENT_VALUES = 32
+"""The value that a write replaces was often decoded a moment ago, as the result of the write before it."""
+
 
 @dataclass(frozen=True, slots=True)
 class ObjectReader:
@@ -117,6 +120,7 @@ def find_edits(
     """
     values: dict[bytes, bytes | None] = dict(earlier)
     key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
+    read = lru_cache(maxsize=_RECENT_VALUES)(partial(reader.read, shares_parts=True))
     doubtful: dict[tuple[bytes, int], bytes | None] = {}
     for write in writes:
         if write.is_doubtful:
@@ -128,7 +132,7 @@ def find_edits(
         old = None if write.is_creation else values.get(write.key)
         values[write.key] = write.value
         if write.revision >= first or key.resource.partition(".")[0] in ("namespaces", "customresourcedefinitions"):
-            yield _describe(key, write, old, reader)
+            yield _describe(key, write, old, reader, read)
 
 
 def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
@@ -138,13 +142,20 @@ def by_object(edits: Iterable[Edit]) -> dict[ObjectKey, list[Edit]]:
     return writes
 
 
-def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader) -> Edit:
+def _describe(
+    key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: ObjectReader, read: Callable[..., Object | None]
+) -> Edit:
     plain = reader.plaintext(write.value, write.key) if write.value else b""
     plain_old = reader.plaintext(old, write.key) if old else b""
     if same := read_status_update(plain_old, plain, reader.schema):
         uid, owners = same
         return Edit(key, ChangeVerb.UPDATED, write, old, is_substantial=False, uid=uid, owners=owners)
-    before, after = _read_compared(key, write.key, plain_old, plain, reader)
+    only_metadata = False
+    compared = (plain_old, plain)
+    if key.resource != "persistentvolumes":  # `find_origin` reads a volume's spec
+        only_metadata = not (old and plain)
+        compared = without_same_spec(plain_old, plain, reader.schema)
+    before, after = (read(part, write.key, only_metadata=only_metadata) if part else None for part in compared)
     edit = Edit(key, ChangeVerb.UPDATED, write, old)
     if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
         edit.verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
@@ -163,19 +174,6 @@ def _describe(key: ObjectKey, write: LoggedWrite, old: bytes | None, reader: Obj
         edit.origin = find_origin(key, edit.verb, edit.author, before, value)
     _add_relations(edit, value, reader)
     return edit
-
-
-def _read_compared(
-    key: ObjectKey, etcd_key: bytes, old: bytes, new: bytes, reader: ObjectReader
-) -> tuple[Object | None, Object | None]:
-    """Decode as much of two decrypted values as it takes to tell who has made the write. Either may be empty."""
-    only_metadata = False
-    if key.resource != "persistentvolumes":  # `find_origin` reads a volume's spec
-        only_metadata = not (old and new)
-        old, new = without_same_spec(old, new, reader.schema)
-    before = reader.read(old, etcd_key, only_metadata=only_metadata, shares_parts=True)
-    after = reader.read(new, etcd_key, only_metadata=only_metadata, shares_parts=True)
-    return before, after
 
 
 def _add_relations(edit: Edit, value: Object, reader: ObjectReader) -> None:
