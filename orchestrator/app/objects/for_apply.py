@@ -37,15 +37,17 @@ def find_gaps(
     problems = []
     if damage:
         problems.append(f"the file is damaged, so objects may be missing, outdated or altered: {damage}")
-        problems += [f"{kubectl_name(key)} is referenced, but missing" for key in lost_references(values, stored)]
     held_back = set()
     for key, claims in absent.items():
-        lost = [claim.name for claim in claims if claim in unreadable or (damage and claim not in stored)]
+        may_be_lost = unreadable | (set(claims) - stored) if damage else unreadable
+        lost = [claim.name for claim in claims if claim in may_be_lost]
         unselected = [claim.name for claim in claims if claim in stored]
         if lost:
             held_back.add(key)
             reason = f"without the PVC {join_names(lost)}, it would start on an empty volume"
-            problems.insert(bool(damage), f"{kubectl_name(key)} was left out: {reason}")
+            problems.append(f"{kubectl_name(key)} was left out: {reason}")
         elif unselected:
             warn(f"{kubectl_name(key)} will start on an empty volume, unless the PVC {join_names(unselected)} exists")
+    if damage:
+        problems += [f"{kubectl_name(key)} is referenced, but missing" for key in lost_references(values, stored)]
     return Gaps(frozenset(held_back), tuple(problems))

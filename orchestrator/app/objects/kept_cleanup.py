@@ -40,7 +40,9 @@ def note_unrecovered(source: LoadedObjects, result: RecoveryResult | None, sessi
 def clean_up(source: LoadedObjects, result: RecoveryResult, session: Session, *, dry_run: bool) -> RecoveryResult:
     unrecovered = note_unrecovered(source, result, session)
     kept = source.kept
-    if kept is None or unrecovered is None or dry_run or result.error or result.kept:
+    if kept is None or unrecovered is None:
+        return result
+    if dry_run or result.error or result.kept:
         return result
     if unrecovered.objects or unrecovered.commands or result.suggests_more:
         return replace(result, cleanup=SnapshotCleanup(str(kept.path), False, sorted(unrecovered.objects)))

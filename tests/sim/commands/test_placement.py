@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from tests.sim.commands.shop import AWAY, DISK, HOME, Shop
+from tests.sim.commands.shop import AWAY, DISK, HOME, Shop, ready_status
 from tests.sim.commands.site import simulate
-from tests.unit.core.applications.objects import stored
+from tests.unit.core.applications.objects import stored, workload
 
 SECRET = "a value that no plan may store"
 
@@ -90,6 +90,32 @@ def test_a_pod_that_moves_to_an_unlisted_node_after_the_plan_terminates_before_i
         await site.restore()
 
         assert placed(site.store.live) == ("unlisted", True)
+
+    simulate(story)
+
+
+def test_the_successor_of_an_evicted_pod_is_read_and_stays():
+    def replica(suffix, status):
+        spec = {"nodeName": "unlisted", "serviceAccountName": "web"}
+        return stored("Pod", f"shop/web-1-{suffix}", spec, status, owner="ReplicaSet web-1")
+
+    def deploy(shop):
+        shop.add(stored("Node", "unlisted", {}, {"allocatable": {"pods": "110"}}), stored("ServiceAccount", "shop/web"))
+        shop.add(workload("Deployment", "web"), stored("ReplicaSet", "shop/web-1", owner="Deployment web"))
+        shop.add(replica("bbbbb", ready_status(1000)))
+
+    def evict(shop):
+        shop.add(replica("bbbbb", {"phase": "Failed"}), replica("ccccc", ready_status(2000)))
+
+    async def story(site):
+        await site.change(deploy)
+        await site.back_up()
+        await site.change(evict)
+
+        await site.restore()
+
+        assert site.store.received.read("Pod", "shop/web-1-ccccc")
+        assert not site.store.received.read("Pod", "shop/web-1-bbbbb")
 
     simulate(story)
 
