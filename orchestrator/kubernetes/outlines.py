@@ -260,10 +260,13 @@ _MESSAGES = {
     "Resources": "1 limits []QuantityEntry, 2 requests []QuantityEntry",
     "QuantityEntry": "1 key string, 2 value Quantity",
     "Quantity": "1 string string",
-    "PodScheduling": "1 metadata LabeledMeta, 2 spec SchedulingSpec",
-    "SchedulingSpec": "10 nodeName string, 18 affinity Affinity",
-    "Affinity": "3 podAntiAffinity AntiAffinity",
-    "AntiAffinity": "1 requiredDuringSchedulingIgnoredDuringExecution []AffinityTerm",
+    "PodScheduling": "1 metadata LabeledMeta, 2 spec SchedulingSpec, 3 status Phase",
+    "SchedulingSpec": "10 nodeName string, 18 affinity Affinity, 22 tolerations []Toleration, "
+    "33 topologySpreadConstraints []Spread",
+    "Toleration": "1 key string, 4 effect string",
+    "Spread": "3 whenUnsatisfiable string, 4 labelSelector Selector",
+    "Affinity": "2 podAffinity PodAffinity, 3 podAntiAffinity PodAffinity",
+    "PodAffinity": "1 requiredDuringSchedulingIgnoredDuringExecution []AffinityTerm",
     "AffinityTerm": "1 labelSelector Selector, 2 namespaces []string, 3 topologyKey string, "
     "4 namespaceSelector Selector",
     "Selector": "1 matchLabels []TextEntry, 2 matchExpressions []Requirement",
@@ -471,6 +474,8 @@ def _set_field(outline: Outline, field: Any, value: Any) -> None:
             current.add(key=key, value={"string": str(text)})
     elif field.message_type.name == "Time":
         current.seconds = int(datetime.fromisoformat(value).timestamp())
+    elif field.message_type.name == "Selector" and not value:  # unlike a missing selector, it matches everything
+        current.SetInParent()
     elif hasattr(current, "ListFields"):
         _merge_into_outline(current, value)
     else:

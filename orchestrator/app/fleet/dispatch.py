@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
+from orchestrator.adapters.user_file import require_utf8_name
 from orchestrator.app.fleet.actions import execute_task
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.app.session.session import Session
@@ -181,10 +182,14 @@ async def run_tasks(
 
 async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
     """Run one task and return its result. A timeout, a lost task or an invalid response becomes a failed result."""
+    error: OrchestratorError
     try:
+        require_utf8_name(task.inventory)
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
         # A command that another machine has supplied is not trusted, so it is never suggested to the operator.
         return result if executor.is_local else result.model_copy(update={"next": ""})
+    except UsageError as refusal:
+        error = refusal
     except ValueError:
         error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
     except TimeoutError:
@@ -220,7 +225,8 @@ def fleet_error(results: Sequence[ClusterResult]) -> OrchestratorError | None:
     if all(map(lacked_worker, results)):
         return OrchestratorError("no cluster was examined: start a Dask worker, or omit --scheduler", suggest_retry())
     worst = max(failures, key=lambda result: result.exit_code)
-    next_step = suggest_external(*shlex.split(worst.next)) if worst.next else None
+    can_split = worst.next and "$'" not in worst.next  # shlex does not know how bash quotes a control character
+    next_step = suggest_external(*shlex.split(worst.next)) if can_split else None
     names = join_names([result.cluster for result in failures])
     error = OrchestratorError(
         f"problems in {names} ({len(failures)} of {pluralize(len(results), 'cluster')})", next_step

@@ -163,8 +163,8 @@ async def _read_successors(
     for key, change in (costing.outlined_changes or {}).items():
         if key.startswith(start):
             pods[change].append(key.removeprefix(start).decode(errors="replace"))
-    names = possible_successors(snapshot, pods[ChangeKind.CREATED], pods[ChangeKind.DELETED])
-    keys = [snapshot.etcd_key("Pod", name) for name in names if name not in live.names("Pod")]
+    names = possible_successors(snapshot, pods[ChangeKind.CREATED], pods[ChangeKind.DELETED], pods[ChangeKind.CHANGED])
+    keys = [snapshot.etcd_key("Pod", name) for name in names if live.shares(snapshot, "Pod", name)]
     values: dict[bytes, bytes | None] = {}
     with suppress(ResponseError, TimeoutError):
         async with asyncio.timeout(_OPTIONAL_READ_S):

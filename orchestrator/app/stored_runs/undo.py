@@ -22,6 +22,7 @@ from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.stored_data import read_all_stored_data
+from orchestrator.app.salvage.kept_files import FinishRun, describe_salvaged
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
@@ -155,6 +156,8 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
             raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
         plan = chosen.plan
     attempt = Attempt(request.options, chosen.file, carried=chosen.carried)
+    if plan.kind is PlanKind.FINISH:
+        attempt = replace(attempt, extension=FinishRun)
     return await run_or_roll_back_plainly(planned.target.cluster, plan, attempt)
 
 
@@ -291,7 +294,9 @@ async def _plan_undo(
     overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
     if kind is PlanKind.FINISH:
-        plan = plan.model_copy(update={"lost": (*plan.lost, *describe_kept_runs(runs, (undone.run, *other_runs)))})
+        salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
+        kept = describe_kept_runs(runs, (undone.run, *other_runs))
+        plan = plan.model_copy(update={"lost": (*plan.lost, *salvaged, *kept)})
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs)
 
 

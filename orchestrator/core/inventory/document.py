@@ -292,7 +292,8 @@ def _suggest_correction(detail: ErrorDetails) -> str:
             f"{value} is not a way to become root; write `sudo: "
             f"{'auto' if intended_boolean(value) == 'true' else 'never'}`"
         )
-    if detail["type"] == "tuple_type" and isinstance(value, str) and key in ("hook", "undo", "notify"):
+    is_short_text = isinstance(value, str) and len(value) < 10_000  # shlex takes quadratic time
+    if detail["type"] == "tuple_type" and is_short_text and key in ("hook", "undo", "notify"):
         with suppress(ValueError):
             return f"expected a list; write `{key}: {json.dumps(shlex.split(value))}`"
     return ""
