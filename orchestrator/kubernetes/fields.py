@@ -61,7 +61,9 @@ def read_document(value: bytes) -> dict[str, Any]:
         return read_cbor(value)
     try:
         decoded = json.loads(value)
-    except (ValueError, RecursionError) as error:
+    except RecursionError as error:
+        raise ObjectError("the object is nested too deeply") from error
+    except ValueError as error:
         raise ObjectError("the value is neither protobuf, CBOR nor JSON") from error
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
@@ -235,6 +237,16 @@ def without_deletion_mark(value: bytes) -> bytes:
     metadata = wire.encode(*(field for field in wire.fields(wire.nested(stored, 1)) if field[0] not in marks))
     envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
     return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, _replace_field(stored, METADATA.number, metadata))
+
+
+def with_empty_spec(value: bytes) -> bytes:
+    """Return a protobuf value whose kind has a spec, with nothing in that. Raises ``ObjectError``."""
+    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
+    try:
+        emptied = _replace_field(wire.nested(envelope, _RAW), SPEC.number, b"")
+    except wire.WireError as error:
+        raise ObjectError(f"the object is damaged: {error}") from error
+    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, emptied)
 
 
 def _replace_field(message: memoryview, number: int, content: bytes) -> bytes:
