@@ -21,12 +21,13 @@ groups:
           summary: The etcd backups of {{ or $labels.exported_cluster $labels.cluster }} have a problem, or cannot be read.
           description: "For the cause and its repair, run orchestrator backup status -i INVENTORY"
 
+      # If a cluster's file vanishes, this fires for a month, or for as long as Prometheus retains the last sample.
       - alert: EtcdBackupStatusStale
-        expr: time() - max by (cluster, exported_cluster) (max_over_time(etcd_backup_checked_timestamp_seconds[1d])) > 3600
+        expr: time() - max by (cluster, exported_cluster) (max_over_time(etcd_backup_checked_timestamp_seconds[31d])) > 3600
         labels: {severity: warning}
         annotations:
           summary: The etcd backups of {{ or $labels.exported_cluster $labels.cluster }} were last checked {{ $value | humanizeDuration }} ago.
-          description: "Does orchestrator backup status --prometheus FILE still run, and does node_exporter read FILE?"
+          description: "Does orchestrator backup status --prometheus FILE still run, and does node_exporter read FILE? If the cluster is retired, delete FILE and silence this alert for 31 days."
 
       - alert: EtcdBackupTooOld
         expr: abs(time() - max by (cluster, exported_cluster) (etcd_backup_last_success_timestamp_seconds)) > 86400

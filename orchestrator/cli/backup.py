@@ -8,6 +8,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
+from orchestrator.cli.encryption import Unencrypted, choose_plaintext, refuse_contradiction
 from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.cli.schedule import schedule, status
@@ -40,6 +41,7 @@ def backup(
         typer.Option(metavar=options.NAME, help="Compress with zstd or gzip.", autocompletion=one_of("zstd", "gzip")),
     ] = "",
     encrypt_to: options.EncryptTo = None,
+    unencrypted: Unencrypted = False,
     with_secrets: Annotated[
         bool, typer.Option("--with-secrets", help="Also archive the masters' files, including keys.")
     ] = False,
@@ -70,9 +72,11 @@ def backup(
         raise UsageError(
             "--with-secrets stores every key of the cluster: specify a public key with --encrypt-to", help_step
         )
+    refuse_contradiction(encrypt_to, unencrypted)
     packing = make_codec_options(compress, encrypt_to or ())
     days = None if keep_days is None else retention_days(keep_days)
-    request = BackupRequest(parse_destination(to), packing, all_masters, keep, days, with_secrets)
+    plaintext = choose_plaintext(unencrypted)
+    request = BackupRequest(parse_destination(to), packing, all_masters, keep, days, with_secrets, plaintext=plaintext)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, workers_later=True)
     show(run_command(take_backup, request, session), session, as_json)
 

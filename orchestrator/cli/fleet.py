@@ -11,6 +11,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
+from orchestrator.cli.encryption import Unencrypted, choose_plaintext
 from orchestrator.core.timeouts import FLEET_JOB_S
 from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError, suggest_retry
@@ -50,6 +51,7 @@ def fleet(
     identity: options.Identity = None,
     junit: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML, for CI.")] = None,
     require_healthy: options.RequireHealthy = False,
+    unencrypted: Unencrypted = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -72,6 +74,8 @@ def fleet(
 
     if require_healthy and action != "check":
         raise UsageError("--require-healthy is only for `fleet check`", suggest_retry(require_healthy=False))
+    if unencrypted and action != "backup":
+        raise UsageError("--unencrypted is only for `fleet backup`", suggest_retry(unencrypted=False))
     if scheduler and identity:
         raise UsageError("--identity is not sent to Dask workers: set ORCHESTRATOR_IDENTITY_FILE on them")
     whole_fleet = load_fleet(file)
@@ -91,6 +95,7 @@ def fleet(
         render_step,
         require_healthy,
         foreign_options("fleet"),
+        choose_plaintext(unencrypted),
     )
     session = Session(host_timeout=host_timeout, quiet=quiet)
     show(run_command(run_fleet, request, session), session, as_json, print_fleet)

@@ -40,7 +40,7 @@ _GROUPS: dict[str, dict[str, tuple[str, ...]]] = {
     "schedule": {
         _COMMON: ("--inventory", "--every", "--keep", "--dry-run", "--confirm"),
         "Data to back up": ("--with-secrets", "--wal"),
-        "Storage": ("--on", "--folder", "--keep-days", "--encrypt-to", "--upload"),
+        "Storage": ("--on", "--folder", "--keep-days", "--encrypt-to", "--upload", "--unencrypted"),
         "Monitoring": ("--verify", "--on-failure"),
         "Output": _OUTPUT,
     },

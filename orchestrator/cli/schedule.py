@@ -9,6 +9,7 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import options
+from orchestrator.cli.encryption import Unencrypted, refuse_contradiction
 from orchestrator.errors import UsageError
 
 
@@ -19,8 +20,9 @@ def schedule(
         int | None, typer.Option("--on", metavar="N", min=1, help="How many masters take backups; by default up to 2.")
     ] = None,
     keep: Annotated[
-        int | None, typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master.")
-    ] = 28,
+        int | None,
+        typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master; 28 without --keep-days."),
+    ] = None,
     keep_days: Annotated[
         str | None,
         typer.Option("--keep-days", metavar="DAYS", help="Delete backups older than this, such as 14 or 2w."),
@@ -42,12 +44,14 @@ def schedule(
         str | None,
         typer.Option("--upload", metavar="COMMAND", help="Shell command that stores $FILE elsewhere as $NAME."),
     ] = None,
+    unencrypted: Unencrypted = False,
     on_failure: Annotated[
         str, typer.Option("--on-failure", metavar="UNIT", help="systemd unit to start if a backup fails.")
     ] = "",
     remove: Annotated[
         bool, typer.Option("--remove", help="Remove the schedule from all masters, but keep the backups.")
     ] = False,
+    override: options.Override = None,
     dry_run: options.DryRun = False,
     confirm: options.Confirm = None,
     host_timeout: options.HostTimeout = "",
@@ -57,7 +61,8 @@ def schedule(
 ) -> None:
     """Schedule backups on the masters with systemd timers.
 
-    First shows what will run, when and where. With -v, also shows the units and scripts as a diff.
+    First shows what will run, when and where. With -v, also shows the units and scripts as a diff. A new schedule
+    runs its jobs once.
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
@@ -66,8 +71,15 @@ def schedule(
     from orchestrator.adapters.stores.age import read_public_keys
     from orchestrator.app.backups import schedules
     from orchestrator.app.session.session import Session
+    from orchestrator.cli.choices import typed_choices
     from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.backups.schedules import ScheduleSettings, parse_unit, timer_period, whole_retention_days
+    from orchestrator.core.backups.schedules import (
+        DEFAULT_KEEP,
+        ScheduleSettings,
+        parse_unit,
+        timer_period,
+        whole_retention_days,
+    )
     from orchestrator.core.backups.uploads import validate_upload_command
     from orchestrator.core.report.backups.results import ScheduleChange
 
@@ -78,16 +90,20 @@ def schedule(
         raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
     if with_secrets and not encrypt_to:
         raise UsageError("--with-secrets stores every key of the cluster: specify a public key with --encrypt-to")
+    refuse_contradiction(encrypt_to, unencrypted)
     period = timer_period(every)
     keys = read_public_keys(encrypt_to or ())
     verify_s = timer_period(verify, weekly=True) if verify else 0
     days = None if keep_days is None else whole_retention_days(keep_days)
+    if keep is None and days is None:
+        keep = DEFAULT_KEEP
     command = "" if upload is None else validate_upload_command(upload, with_wal=wal)
     settings = ScheduleSettings(period, on, folder, keep, days, unit, keys, verify_s, wal, command, with_secrets)
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm)
     print_change = partial(print_schedule_change, verbose=verbose)
     preview = partial(print_change, stderr_console())
-    request = schedules.ScheduleRequest(None if remove else settings, dry_run, preview)
+    choices = schedules.ScheduleChoices(frozenset(typed_choices().options), frozenset(override or ()), unencrypted)
+    request = schedules.ScheduleRequest(None if remove else settings, choices, dry_run, preview)
     result = run_command(schedules.schedule_backups, request, session)
     if isinstance(result, ScheduleChange):
         show(result, session, as_json, print_change)
@@ -102,7 +118,7 @@ def status(
         str, typer.Option("--warn-after", metavar="PERIOD", help="With --nagios: backup age for WARNING.")
     ] = "12h",
     critical_after: Annotated[
-        str, typer.Option("--critical-after", metavar="PERIOD", help="With --nagios: backup age for CRITICAL.")
+        str, typer.Option("--critical-after", metavar="PERIOD", help="Backup age for CRITICAL.")
     ] = "1d",
     prometheus: Annotated[
         Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics to a node_exporter textfile.")
@@ -114,22 +130,22 @@ def status(
     """Show the scheduled backups of every master.
 
     Says whether `restore --snapshot latest` would work, and how to clear each problem. Also shows the WAL archive's
-    recoverable window, and whether the uploaded files could rebuild the masters.
+    recoverable window, and whether the uploaded files could rebuild the masters. Fails if the status is critical.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
     from orchestrator.adapters.screen.layout import print_whole
     from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.backups.status import NagiosRequest, evaluate_for_nagios, read_schedule_status
+    from orchestrator.app.backups.status import StatusRequest, evaluate_for_nagios, show_status
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
     from orchestrator.core.text import printable
 
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
+    request = StatusRequest(warn_after, critical_after, prometheus)
     if not nagios:
-        show(run_command(read_schedule_status, prometheus, session), session, as_json)
+        show(run_command(show_status, request, session), session, as_json)
         return
-    request = NagiosRequest(warn_after, critical_after, prometheus)
     result = run_command(evaluate_for_nagios, request, session)
     print_whole(stdout_console(), printable(result.line))
     raise typer.Exit(result.code)

@@ -4,6 +4,7 @@
 #   NAME.json     the backup's metadata, if it could be collected
 #   .last.TAKER   the time and result of the latest attempt, with the reason
 #   .good.TAKER   the time, size, duration in seconds and name of the latest good backup
+#   .room.TAKER   how many backups the latest job has deleted before their time, to keep the disk free
 # TAKER names the cluster and the host, because several masters may share one directory on a file server.
 # format: {{ format }}
 # mount: {{ mount }}
@@ -16,6 +17,8 @@ timeout 600 sh '{{ secrets_script }}' 8>&- # It records its own failure, which m
 work='{{ work }}' facts=$folder/.facts.$taker
 remove_temporary_files() { rm -rf "$work" "$folder/.encrypted.$taker" "$facts"; }
 rm -rf "$work" "$folder/.work.$taker"
+{% include "units/retention.sh" %}
+make_room
 mkdir -p "$work/now" || exit 1
 {%- if wal %}
 {% include "units/series.sh" %}
@@ -97,5 +100,7 @@ rm -rf "$work"
 if write_status ".good.$taker" "$began $(stat -c %s "$folder/$file") $(($(date +%s) - began)) $name"; then
     write_status "$last" "$began good"
 fi
-
-{% include "units/retention.sh" %}
+remove_expired_backups
+make_room
+if [ "$deleted_for_room" = 0 ]; then rm -f "$folder/.room.$taker"; fi
+# settings: {{ settings }}

@@ -49,13 +49,23 @@ encryption_names() { # FILE: prints `"PROVIDER NAME"` for each key, separated by
         fi
     done
 }
+alarm_reports() { # The snapshot contains the member's alarms. Unlike the status, /health needs no user and no gateway.
+    status=$(query_client POST /v3/maintenance/status '{}')
+    echo "$status"
+    query_alarms "$status"
+    case $status in *'"revision":'*) ;; *) query_client GET /health ;; esac
+}
 {% include "units/checksums.sh" %}
 version=$(query_peer /version | grep -o '"etcdserver":"[0-9A-Za-z.+-]*"' | cut -d '"' -f 4)
 id=$(query_peer /members | grep -io '^x-etcd-cluster-id: *[0-9a-f]*' | cut -d ' ' -f 2)
-uid=$(query_kube_system "$prefix" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
+namespace=$(query_kube_system "$prefix")
+uid=$(echo "$namespace" | grep -o '"value":"[^"]*"' | cut -d '"' -f 4 | base64 -d |
     grep -aoE '[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}' | head -n 1)
 quorum=false # unless the member confirms it, as in core/hosts/parse_member.py
 case $(query_health | tr -d ' ') in *'"health":"true"'* | *'"health":true'*) quorum=true ;; esac
+auth=false # as in core/hosts/parse_member.py
+case $namespace in *'user name is empty'* | *'permission denied'* | *'CommonName of client sending'*) auth=true ;; esac
+alarms=$(alarm_reports | grep -oE 'CORRUPT|NOSPACE' | sort -u | sed 's/.*/"&"/' | paste -s -d , -)
 size_and_checksum() { # FILE
     size=$(stat -c %s "$1") || exit 1
     sum=$(sha256sum <"$1") || exit 1
@@ -71,5 +81,6 @@ names=
 if [ -r "$encryption" ]; then names=$(encryption_names "$encryption"); fi
 printf '{ %s, "taken_at_utc":"%s", "etcd_version":"%s", "cluster_id":"%s", "kube_system_uid":"%s", "snapshot":{ %s }, "packed":%s, ' \
     "$known" "$(date -u -d "@$began" +%Y-%m-%dT%H:%M:%SZ)" "$version" "$id" "$uid" "$plain" "$packed" &&
+    printf '"alarms":[%s], "auth_enabled":%s, ' "$alarms" "$auth" &&
     printf '"kubernetes_versions":[%s], ' "$(kubernetes_versions)" &&
     printf '"shared_files":{ %s }, "encryption_keys":[%s], "has_quorum":%s}\n' "$(checksums "$@")" "$names" "$quorum"

@@ -66,7 +66,7 @@ unsafe_files() { # Prints why a restore would refuse the archive, as `find_unsaf
         is_below_roots "$(realpath -ms "$target")" || echo "$file is a link to a file outside the archive"
     done
 }
-describe_files() { # Prints all that counts as a change. The script itself has the recipients and the list of hosts.
+describe_files() { # Prints all that counts as a change. The script itself has the settings and the list of hosts.
     cat "$0"
     for_all_files stat -c '%N %f %u %g'
     for_all_files sha256sum 2>/dev/null # It complains about each directory.
@@ -92,6 +92,9 @@ add_opened_files 2>"$memory/omitted"
 for file in $named; do
     if [ -f "$file" ]; then find "$file" -size +2048k -printf 'left out: %p is larger than 2 MiB\n'; fi
 done >>"$memory/omitted"
+# After a rebuild, this file gives the command that installs the schedule. It is added last, because the files that
+# the upload command names may hold credentials.
+roots=$(printf '%s\n' "$roots" '{{ settings_file }}')
 files=$(list_files) || fail "to list the files"
 reason=$(unsafe_files | head -n 1)
 [ -z "$reason" ] || fail "because $reason"
@@ -125,3 +128,4 @@ echo "$name $began $checksum $kind" >"$memory/newest"
 # A host cannot know which backups the other masters keep. So it deletes only an archive that repeats an earlier one.
 if [ "$previous_kind" = repeat ] && [ "$kind" = repeat ]; then rm -f "$folder/$previous"; fi
 succeed "$name"
+# settings: {{ settings }}

@@ -2,14 +2,15 @@
 # Written by orchestrator: passes the etcd backups of the cluster {{ cluster }} to the operator's upload command. A timer
 # starts this self-contained script. It has its own unit and lock, so that no backup ever waits for it.
 #   .upload.last.UPLOADER     the time and result of the latest attempt, with the reason
-#   .upload.good.UPLOADER     the time of the latest attempt that uploaded every file
+#   .upload.good.UPLOADER     the time of the latest attempt that uploaded every file that is not excused
 #   .upload.pending.UPLOADER  the number of files that are still to be uploaded
 #   .upload.done.UPLOADER     the command's checksum, then the files that it has uploaded
 #   .upload.earlier.UPLOADER  the files that an earlier command has uploaded, perhaps to the same destination
 #   .upload.tried.UPLOADER    the files that have failed
+#   .upload.older.UPLOADER    how many of the earlier command's files are left, how often they were tried, and when last
 uploader='{{ archiver }}'
 lock=.upload.lock.$uploader last=.upload.last.$uploader ledger=.upload.done.$uploader
-earlier=.upload.earlier.$uploader tried=.upload.tried.$uploader
+earlier=.upload.earlier.$uploader tried=.upload.tried.$uploader older=.upload.older.$uploader
 {% include "units/begin.sh" %}
 {% include "units/catalog.sh" %}
 {% include "host/lib/etcd/wal_archive.sh" %}
@@ -19,6 +20,7 @@ required_ending='{{ ".age" if recipients else "" }}' # Plaintext from before --e
 archives_wal='{{ "yes" if wal else "" }}'
 grace_s=300 slowest_bytes_per_s=250000
 max_failures=3 # One bad file must not block the others, but a dead destination need not refuse them all.
+retry_older_s=86400
 installed=$(sha256sum <"$0")
 cd "$folder" || exit 1
 
@@ -42,15 +44,24 @@ segment_files() {
         done
     done
 }
-finished_files() ( # Prints first what a restore needs most. No name contains a space.
 {%- if with_secrets %}
+secrets_archives() { # newest first
     find . -maxdepth 1 -name "$cluster-????????t??????z.{{ host }}.secrets.tar.age" | cut -c 3- | sort -r
+}
 {%- endif %}
-    backups=$(own_backup_files)
-    echo "$backups" | head -n 1 | with_metadata
+newest_files() { # Prints what a restore needs most.
+{%- if with_secrets %}
+    secrets_archives | head -n 1
+{%- endif %}
+    own_backup_files | head -n 1 | with_metadata
+}
+other_files() { # No name contains a space.
     if [ -n "$archives_wal" ]; then segment_files; fi
-    echo "$backups" | tail -n +2 | with_metadata
-)
+{%- if with_secrets %}
+    secrets_archives
+{%- endif %}
+    own_backup_files | with_metadata
+}
 is_uploaded() { grep -qsxF -- "$1" "$ledger"; }
 upload() ( # NAME: prints the reason for a failure. The command's output may show a secret, and goes only to the journal.
     size=$(stat -L -c %s -- "$1") || exit 1
@@ -70,38 +81,52 @@ not_among() { grep -vxFf "$1"; }
 forget_deleted() { # LIST: drops the files that retention has deleted. Some versions of grep mistreat an empty list.
     write_status "$1" "$(echo "$checksum" && echo "$files" | among "$1" 2>/dev/null)"
 }
-upload_all() { # NAME...: sets `failure` to the first one.
-    failures=0 failure=''
+untried_first() { # NAMES
+    echo "$1" | not_among "$tried"
+    echo "$1" | among "$tried"
+}
+try() { # NAME: fails if the command does, and sets `failure` to the first such failure.
+    [ "$(sha256sum <"$0")" = "$installed" ] || exit 0 # The schedule was changed or removed.
+    case $1 in
+    *.json) is_uploaded "${1%.json}.db" || is_uploaded "${1%.json}.db.age" || [ ! -e "$1" ] || return 0 ;;
+    esac
+    if reason=$(upload "$1"); then
+        echo "$1" >>"$ledger" || exit 1
+    elif [ -e "$1" ]; then # Otherwise retention has deleted it meanwhile.
+        echo "cannot upload $1: $reason" >&2
+        printf '%s\n' "$1" "${1%.db*}.json" >>"$tried" # The metadata keeps its place after its backup.
+        failure=${failure:-"failed for $1: $reason"}
+        return 1
+    fi
+    pending=$((pending - 1))
+    write_status ".upload.pending.$uploader" "$pending"
+    return 0
+}
+has_newer_files() { [ "$(newest_files)" != "$newest" ]; }
+are_older_files_due() { # They are tried in two runs, and then once a day.
+    [ "$rounds" -lt 2 ] || [ "$began" -lt "$round_s" ] || [ $((began - round_s)) -ge "$retry_older_s" ]
+}
+upload_older_files() { # NAME...: a refusal is quick, but a dead link must not hold up the next backup's upload.
+    lost_s=0
     for name; do
-        [ "$(sha256sum <"$0")" = "$installed" ] || exit 0 # The schedule was changed or removed.
-        case $name in
-        *.json) is_uploaded "${name%.json}.db" || is_uploaded "${name%.json}.db.age" || [ ! -e "$name" ] || continue ;;
-        esac
-        if reason=$(upload "$name"); then
-            echo "$name" >>"$ledger" || exit 1
-        elif [ -e "$name" ]; then # Otherwise retention has deleted it meanwhile.
-            echo "cannot upload $name: $reason" >&2
-            printf '%s\n' "$name" "${name%.db*}.json" >>"$tried" # The metadata keeps its place after its backup.
-            failure=${failure:-"failed for $name: $reason"}
-            failures=$((failures + 1))
-            [ "$failures" -lt "$max_failures" ] || break
-            continue
-        fi
-        pending=$((pending - 1))
-        write_status ".upload.pending.$uploader" "$pending"
+        if has_newer_files; then exit 0; fi
+        tried_s=$(date +%s)
+        try "$name" || lost_s=$((lost_s + $(date +%s) - tried_s))
+        [ "$lost_s" -lt "$grace_s" ] || break
     done
 }
-has_worked() { not_among "$earlier" <"$ledger" >/dev/null; } # It has uploaded a new file.
 
 checksum=$(echo "$upload_command" | sha256sum)
 # What a pipeline has uploaded without pipefail, as in 0.4.0, may be empty.
 if has_pipeline "$upload_command"; then checksum="$checksum pipefail"; fi
-files=$(finished_files)
+newest=$(newest_files)
+others=$(other_files | match_any "$newest" -vx)
+files=$(printf '%s\n' "$newest" "$others" | grep .)
 if [ -e "$ledger" ] && [ ! -e "$earlier" ]; then # A schedule before format 5 may have uploaded any of them.
     write_status "$earlier" "$files" || exit 1
 fi
 if [ "$(head -n 1 "$ledger" 2>/dev/null)" != "$checksum" ]; then # Another destination needs every file.
-    rm -f ".upload.good.$uploader" "$tried"
+    rm -f ".upload.good.$uploader" "$tried" "$older"
     write_status "$earlier" "$(cat "$earlier" "$ledger" 2>/dev/null)" || exit 1
     write_status "$ledger" "$checksum" || exit 1
 fi
@@ -109,23 +134,39 @@ for list in "$ledger" "$earlier" "$tried"; do
     forget_deleted "$list" || exit 1
 done
 
-# A destination that allows only new files refuses those that it has, for ever. So they must not come first.
-waiting=$(echo "$files" | not_among "$ledger")
-new=$(echo "$waiting" | not_among "$earlier")
-old=$(echo "$waiting" | among "$earlier")
-if [ -z "$new" ] && has_worked && echo "$old" | among "$tried" >/dev/null; then old=; fi # They wait for a new file.
-pending=$(printf '%s\n' "$new" "$old" | grep -c .)
+# A destination that allows only new files refuses those that it has, for ever. So a file that an earlier command has
+# uploaded comes last, and its failure is excused. The newest files are never excused: they show that the command works.
+urgent=$(echo "$newest" | not_among "$ledger")
+new=$(echo "$others" | not_among "$ledger" | not_among "$earlier")
+old=$(echo "$others" | not_among "$ledger" | among "$earlier")
+rounds=0 round_s=0
+if [ -s "$older" ]; then read -r _ rounds round_s <"$older"; fi
+due=
+if are_older_files_due; then due=$old; fi
+pending=$(printf '%s\n' "$urgent" "$new" "$due" | grep -c .)
 write_status ".upload.pending.$uploader" "$pending" || exit 1
-# shellcheck disable=SC2046 # No name contains a space.
-upload_all $(echo "$new" | not_among "$tried") $(echo "$new" | among "$tried")
-if [ -z "$failure" ]; then
-    upload_all $old
-    if has_worked; then failure=; fi # The command works, so the destination probably has these files.
+
+failures=0 failure=''
+for name in $urgent; do
+    try "$name" || failures=$((failures + 1))
+done
+for name in $(untried_first "$new"); do
+    [ "$failures" -lt "$max_failures" ] || break
+    if [ -z "$failure" ] && has_newer_files; then exit 0; fi # The next run begins with those.
+    try "$name" || failures=$((failures + 1))
+done
+if [ -z "$failure" ] && [ -n "$due" ]; then
+    # shellcheck disable=SC2046 # No name contains a space.
+    upload_older_files $(untried_first "$due")
+    if [ -n "$newest" ]; then
+        failure='' rounds=$((rounds + 1)) round_s=$began
+    fi
 fi
 if [ -n "$failure" ]; then
     write_status "$last" "$began $failure"
     exit 1
 fi
+write_status "$older" "$(echo "$old" | not_among "$ledger" | grep -c .) $rounds $round_s"
 write_status ".upload.pending.$uploader" 0
 write_status ".upload.good.$uploader" "$(date +%s)" || exit 1
 write_status "$last" "$began good"

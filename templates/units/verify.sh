@@ -8,7 +8,6 @@ every='{{ verify_s }}' taker='{{ archiver }}'
 lock=.verify.lock.$taker last=.verify.last.$taker
 {% include "units/begin.sh" %}
 {% include "host/lib/etcd/etcd_tools.sh" %}
-{% include "host/lib/data/sha256.sh" %}
 {{ tool }}
 work=$folder/.verify.$taker
 trap 'rm -rf "$work"' EXIT
@@ -39,8 +38,19 @@ free=$(stat -f -c '%a * %S' "$folder") && free=$(($free))
 mkdir "$work" || fail "cannot write to $folder"
 copy=$work/backup.db # Retention may delete the original meanwhile.
 ln "$file" "$copy" 2>/dev/null || ln -s "$file" "$copy"
-sum=$(grep -o '"snapshot":{[^}]*}' "$folder/$name.json" 2>/dev/null | grep -o '"sha256":"[0-9a-f]*"' | cut -d '"' -f 4)
-if [ -n "$sum" ] && [ "$(sha256 <"$copy")" != "$sum" ]; then
+recorded=$(grep -so '"snapshot":{[^}]*}' "$folder/$name.json" | grep -o '"sha256":"[0-9a-f]*"' | cut -d '"' -f 4)
+has_changed() { # A read from a share can fail or go wrong, so only two equal sums show that the file has changed.
+    previous=
+    for _ in 1 2 3; do
+        actual=$(sha256sum <"$copy") || continue
+        actual=$(echo "$actual" | grep -oE '^[0-9a-f]{64}') || continue
+        if [ "$actual" = "$recorded" ]; then return 1; fi
+        if [ "$actual" = "$previous" ]; then return 0; fi
+        previous=$actual
+    done
+    fail "$name.db cannot be read reliably: its sha256 could not be computed twice with one result"
+}
+if [ -n "$recorded" ] && has_changed; then
     # Otherwise a restore would choose it, and the status, which reads no snapshot, would count on it.
     (cd "$folder" && mkdir -p set-aside && mv "$name.db" "$name.json" set-aside)
     fail "$name.db has changed since it was written: its sha256 differs, so it was moved to set-aside/"

@@ -61,7 +61,24 @@ def test_exactly_these_alerts_fire(status, file, firing, tmp_path):
         "input_series": list(series(status, file)),
         "promql_expr_test": [{"expr": query, "eval_time": f"{STEPS * PERIOD_S}s", "exp_samples": expected}],
     }
+    run_promtool(test, f"{PERIOD_S}s", tmp_path)
+
+
+@pytest.mark.parametrize(("days", "is_firing"), [(2, True), (30, True), (32, False)])
+def test_vanished_cluster_is_reported_for_a_month(days, is_firing, tmp_path):
+    checked = {"series": 'etcd_backup_checked_timestamp_seconds{cluster="gone"}', "values": "0 3600"}
+    query = 'count(ALERTS{alertname="EtcdBackupStatusStale", alertstate="firing"})'
+    expected = [{"labels": "{}", "value": 1}] if is_firing else []
+    test = {
+        "interval": "1h",
+        "input_series": [checked],
+        "promql_expr_test": [{"expr": query, "eval_time": f"{days}d", "exp_samples": expected}],
+    }
+    run_promtool(test, "1h", tmp_path)
+
+
+def run_promtool(test, interval, directory):
     rules = [str(ROOT / "docs/monitoring/alerts.yml")]
-    path = tmp_path / "test.yml"
-    path.write_text(yaml.safe_dump({"rule_files": rules, "evaluation_interval": f"{PERIOD_S}s", "tests": [test]}))
+    path = directory / "test.yml"
+    path.write_text(yaml.safe_dump({"rule_files": rules, "evaluation_interval": interval, "tests": [test]}))
     subprocess.run([provide_promtool(), "test", "rules", path], check=True)

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
 from orchestrator.adapters.templates import read_templates
+from orchestrator.app.backups.first_run import run_first_jobs
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import refusals
 from orchestrator.app.session.checking import find_lasting_blockers
@@ -16,39 +17,64 @@ from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.core.backups.cluster_schedule import installed_settings
+from orchestrator.core.backups.first_jobs import choose_first_jobs
+from orchestrator.core.backups.schedule_losses import check_omissions, refuse_unsafe_upload, suggest_keeping
+from orchestrator.core.backups.schedule_room import BackupDisk, check_room, read_disk, suggest_fewer
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
     backup_directory,
+    backup_offsets,
     diff_schedule_files,
     on_failure_unit,
     render_schedule_files,
     scheduled_hosts,
+    scheduled_jobs,
 )
-from orchestrator.core.backups.upload_command import find_ignored_refusal
+from orchestrator.core.backups.upload_command import find_ignored_redirect, find_ignored_refusal
 from orchestrator.core.backups.uploads import upload_program
+from orchestrator.core.checks import blockers
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
+from orchestrator.core.report.backups.first_run import FirstRun
 from orchestrator.core.report.backups.results import ScheduleChange
 from orchestrator.core.report.backups.schedule import schedule_lines
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import (
     group_reasons,
+    hosts_by_cause,
     join_lines,
+    join_names,
     one_per_line,
     pluralize,
     printable,
 )
 from orchestrator.distros.host_files import config_paths
 from orchestrator.distros.rebuild.mounts import evaluate_mounts
+from orchestrator.engine.observe import Observation
 from orchestrator.errors import (
     RefusedError,
     UnreachableError,
     UsageError,
     suggest_retry,
 )
+
+_Schedules = Mapping[str, MasterSchedule]
+
+
+@dataclass(frozen=True, slots=True)
+class ScheduleChoices:
+    """What the command line says besides the settings. ``typed`` has the names of its options, as in a `NextStep`."""
+
+    typed: frozenset[str] = frozenset()
+    overrides: frozenset[str] = frozenset()
+    unencrypted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,69 +87,57 @@ class ScheduleRequest:
     """
 
     settings: ScheduleSettings | None
+    choices: ScheduleChoices
     dry_run: bool
     preview: Callable[[ScheduleChange], None]
 
 
-async def schedule_backups(request: ScheduleRequest, session: Session) -> CompletedRun | ScheduleChange:
+async def schedule_backups(request: ScheduleRequest, session: Session) -> CompletedRun | FirstRun | ScheduleChange:
     cluster = await session.cluster()
     settings = request.settings
     if settings:
         settings = replace(settings, directory=backup_directory(cluster.inventory.cluster, settings.directory))
-    change = await plan_schedule(cluster, settings)
+    change = await plan_schedule(cluster, settings, request.choices)
     if request.dry_run or not change.plan:
         return change
     with session.reporter.suspended():
         request.preview(change)
         await confirm_name(cluster.inventory.cluster, session.confirm)
-    return await run_plan(cluster, change.plan)
+    installation = await run_plan(cluster, change.plan)
+    if settings and change.first_jobs:
+        return await run_first_jobs(cluster, installation, change.first_jobs, settings.directory)
+    return installation
 
 
-async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> ScheduleChange:
-    """Plan the installation of a backup schedule, or its removal if ``terms`` is None.
+async def plan_schedule(
+    cluster: Cluster, settings: ScheduleSettings | None, choices: ScheduleChoices
+) -> ScheduleChange:
+    """Plan the installation of a backup schedule, or its removal if ``settings`` is None.
 
     This changes nothing on the hosts. Raises RefusedError.
     """
-    cluster.require_masters_connected()
-    masters = {host.name for host in cluster.inventory.masters}
-    observation = await cluster.observe({host.name for host in cluster.inventory.hosts_to_stop})
+    observation, installed = await _observe(cluster, settings)
     facts_by_host = observation.facts_by_host
-    refusals.refuse_locked(observation)
-    concerned = facts_by_host.keys() if terms and terms.with_secrets else masters & facts_by_host.keys()
-    refusals.refuse_blocked(fault for name in sorted(concerned) for fault in facts_by_host[name].faults)
-    installed, unreachable = await query_schedules(cluster)
-    if unreachable:
-        reasons = group_reasons(unreachable)
-        raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
-    templates = read_templates()
-    desired: dict[str, dict[str, str]] = {name: {} for name in installed}
-    if terms:
-        if terms.master_count and terms.master_count > len(masters):
-            raise UsageError(f"--on {terms.master_count}: the inventory has {pluralize(len(masters), 'master')}")
-        scheduled = scheduled_hosts(cluster.inventory, terms)
-        _require_systemd(installed, scheduled)
-        mount_points = await _require_ready_hosts(cluster, scheduled, terms)
-        hosts = cluster.inventory.hosts_to_stop
-        paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
-        mounts = {host.name: evaluate_mounts(facts_by_host[host.name].pods) for host in hosts}
-        desired = render_schedule_files(
-            cluster.inventory,
-            facts_by_host,
-            cluster.distro,
-            cluster.scripts,
-            templates,
-            terms,
-            paths,
-            mounts,
-            mount_points,
+    if settings:
+        findings = await _check_settings(cluster, facts_by_host, installed, settings, choices)
+        desired = await _render_files(cluster, facts_by_host, installed, settings)
+        first_jobs = _first_jobs(cluster.inventory, installed, desired, settings)
+        change = ScheduleChange(
+            (),
+            restore_blockers=find_lasting_blockers(cluster, observation, None),
+            upload_warning=find_ignored_refusal(settings.upload) or find_ignored_redirect(settings.upload),
+            findings=findings,
+            first_jobs=first_jobs,
         )
+    else:
+        desired = {name: {} for name in installed}
+        change = ScheduleChange(())
     changing = {name: files for name, files in desired.items() if _differs(installed[name], files)}
     diffs = tuple(
         line for name in sorted(changing) for line in diff_schedule_files(installed[name].files, desired[name], name)
     )
-    restore_blockers = find_lasting_blockers(cluster, observation, None) if terms else ()
-    summary = schedule_lines(cluster.inventory, terms, installed, changing)
-    change = ScheduleChange(diffs, None, restore_blockers, summary, find_ignored_refusal(terms.upload if terms else ""))
+    summary = schedule_lines(cluster.inventory, settings, installed, changing, change.first_jobs)
+    change = replace(change, diffs=diffs, summary=summary)
     if not changing:
         return change
     run = new_run_id(cluster.clock)
@@ -140,32 +154,129 @@ async def plan_schedule(cluster: Cluster, terms: ScheduleSettings | None) -> Sch
     return replace(change, plan=plan)
 
 
+async def _observe(cluster: Cluster, settings: ScheduleSettings | None) -> tuple[Observation, _Schedules]:
+    cluster.require_masters_connected()
+    masters = {host.name for host in cluster.inventory.masters}
+    observation = await cluster.observe({host.name for host in cluster.inventory.hosts_to_stop})
+    facts_by_host = observation.facts_by_host
+    refusals.refuse_locked(observation)
+    concerned = facts_by_host.keys() if settings and settings.with_secrets else masters & facts_by_host.keys()
+    refusals.refuse_blocked(fault for name in sorted(concerned) for fault in facts_by_host[name].faults)
+    installed, unreachable = await query_schedules(cluster)
+    if unreachable:
+        reasons = group_reasons(unreachable)
+        raise UnreachableError(one_per_line("cannot read the schedule", reasons), suggest_retry())
+    return observation, installed
+
+
+async def _check_settings(
+    cluster: Cluster,
+    facts_by_host: Mapping[str, HostFacts],
+    schedules: _Schedules,
+    settings: ScheduleSettings,
+    choices: ScheduleChoices,
+) -> tuple[Finding, ...]:
+    """Raise RefusedError if the schedule would lose or expose data, or fill a disk. Return the warnings."""
+    inventory = cluster.inventory
+    if settings.master_count and settings.master_count > len(inventory.masters):
+        masters = pluralize(len(inventory.masters), "master")
+        raise UsageError(f"--on {settings.master_count}: the inventory has {masters}")
+    installed = installed_settings(inventory, schedules)
+    losses = []
+    if installed:
+        losses = [
+            apply_overrides(loss, choices.overrides) for loss in check_omissions(installed, settings, choices.typed)
+        ]
+        if refused := [loss.name for loss in blockers(losses)]:
+            keeping = suggest_keeping(inventory.cluster, installed, settings, choices.typed, refused)
+            raise RefusedError(refusals.describe_blockers(losses), keeping)
+    refuse_unsafe_upload(installed, settings, unencrypted=choices.unencrypted)
+    disks = await _measure_disks(cluster, facts_by_host, settings)
+    room = [apply_overrides(finding, choices.overrides) for finding in check_room(installed, settings, disks)]
+    if blockers(room):
+        raise RefusedError(refusals.describe_blockers(room), suggest_fewer(disks))
+    return (*losses, *room)
+
+
+async def _measure_disks(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], settings: ScheduleSettings
+) -> dict[str, BackupDisk | None]:
+    names = list(backup_offsets(cluster.inventory, settings))
+    values = {"folder": settings.directory, "cluster": cluster.inventory.cluster}
+    script = query_script("observe/backup_disk.sh", values)
+    outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
+    # A new member's database is still small, and one without data has none.
+    database_bytes = max(facts.volume.database_bytes for facts in facts_by_host.values())
+    return {name: read_disk(output.text, database_bytes) for name, output in zip(names, outputs, strict=True)}
+
+
+async def _render_files(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], installed: _Schedules, settings: ScheduleSettings
+) -> dict[str, dict[str, str]]:
+    scheduled = scheduled_hosts(cluster.inventory, settings)
+    _require_systemd(installed, scheduled)
+    mount_points = await _require_ready_hosts(cluster, scheduled, settings)
+    hosts = cluster.inventory.hosts_to_stop
+    paths = {host.name: config_paths(cluster.distro, host, facts_by_host[host.name]) for host in hosts}
+    mounts = {host.name: evaluate_mounts(facts_by_host[host.name].pods) for host in hosts}
+    files_by_host = render_schedule_files(
+        cluster.inventory,
+        facts_by_host,
+        cluster.distro,
+        cluster.scripts,
+        read_templates(),
+        settings,
+        paths,
+        mounts,
+        mount_points,
+    )
+    return {name: files for name, files in files_by_host.items() if installed[name].systemd}
+
+
+def _first_jobs(
+    inventory: Inventory, installed: _Schedules, desired: Mapping[str, Mapping[str, str]], settings: ScheduleSettings
+) -> dict[str, tuple[str, ...]]:
+    jobs_by_host = {}
+    for name, files in desired.items():
+        host = inventory.host(name)
+        before = scheduled_jobs(host, inventory.cluster, installed[name].files)
+        after = scheduled_jobs(host, inventory.cluster, files)
+        if jobs := choose_first_jobs(installed[name].settings, settings, before, after):
+            jobs_by_host[name] = jobs
+    return jobs_by_host
+
+
 def _differs(installed: MasterSchedule, files: dict[str, str]) -> bool:
     """Return whether a master has other schedule files than ``files``, or has them but its timer is not active."""
-    return dict(installed.files) != files or (bool(files) and not installed.active)
+    return dict(installed.files) != files or (installed.has_jobs and not installed.active)
 
 
-def _require_systemd(installed: dict[str, MasterSchedule], names: list[str]) -> None:
-    for name in names:
-        if not installed[name].systemd:
-            raise RefusedError(f"{name} has no systemd and cannot run timers: run `orchestrator backup` from cron")
+def _require_systemd(installed: _Schedules, names: list[str]) -> None:
+    if lacking := [name for name in names if not installed[name].systemd]:
+        raise RefusedError(
+            f"{join_names(lacking)} cannot run timers without systemd: run `orchestrator backup` from cron"
+        )
 
 
-async def _require_ready_hosts(cluster: Cluster, names: list[str], terms: ScheduleSettings) -> dict[str, str]:
+async def _require_ready_hosts(cluster: Cluster, names: list[str], settings: ScheduleSettings) -> dict[str, str]:
     """Return the mount point of each host's backup directory. Raises RefusedError if a host is not ready.
 
     A host is not ready if other users could modify its backups, or if it cannot encrypt the backups. It is also not
     ready if it lacks the systemd unit that should be started when a backup fails, or a program that a job needs.
     """
-    unit = on_failure_unit(terms.on_failure, cluster.inventory.cluster)
-    values = {"folder": terms.directory, "on_failure": unit, "wal": "yes" if terms.wal else ""}
-    values |= {"upload": terms.upload, "program": upload_program(terms.upload)}
-    values["secrets"] = "yes" if terms.with_secrets else ""
-    script = query_script("backup/is_ready.sh", {**values, "recipients": terms.age_options})
+    unit = on_failure_unit(settings.on_failure, cluster.inventory.cluster)
+    values = {"folder": settings.directory, "on_failure": unit, "wal": "yes" if settings.wal else ""}
+    values |= {"upload": settings.upload, "program": upload_program(settings.upload)}
+    values["secrets"] = "yes" if settings.with_secrets else ""
+    script = query_script("backup/is_ready.sh", {**values, "recipients": settings.age_options})
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
-    for name, output in zip(names, outputs, strict=True):
-        if output.failure or output.exit_code != 0:
-            reason = join_lines(output.text) or output.reason
-            raise RefusedError(f"{name} cannot take these backups: {printable(reason)}")
+    reasons = {
+        name: printable(join_lines(output.text) or output.reason)
+        for name, output in zip(names, outputs, strict=True)
+        if output.failure or output.exit_code != 0
+    }
+    if reasons:
+        lines = [f"{hosts} cannot take these backups: {cause}" for cause, hosts in hosts_by_cause(reasons).items()]
+        raise RefusedError("\n  ".join(lines))
     mount_points = {name: output.text.strip() for name, output in zip(names, outputs, strict=True)}
     return {name: path for name, path in mount_points.items() if is_host_path(path)}

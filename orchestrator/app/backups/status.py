@@ -20,7 +20,7 @@ from orchestrator.core.hosts.rebuild.lost_cluster import LostMaster
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.monitor.problem import Level
 from orchestrator.core.monitor.state import BackupState
-from orchestrator.core.monitor.verdict import evaluate_backups
+from orchestrator.core.monitor.verdict import evaluate_backups, with_age_limit
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups.monitoring import NagiosResult, nagios_result, prometheus_metrics
 from orchestrator.core.report.backups.status import ScheduleStatus
@@ -28,6 +28,22 @@ from orchestrator.core.text import join_names
 from orchestrator.core.times import parse_period
 from orchestrator.distros.join.kubeadm_facts import kubernetes_minor
 from orchestrator.errors import OrchestratorError, UsageError
+
+
+@dataclass(frozen=True, slots=True)
+class StatusRequest:
+    """The periods are passed unparsed, so that an invalid period is also reported to Nagios as UNKNOWN."""
+
+    warn_after: str
+    critical_after: str
+    metrics_file: Path | None
+
+
+async def show_status(request: StatusRequest, session: Session) -> ScheduleStatus:
+    """Apply the age limit only after writing the metrics, because the alert rules have their own."""
+    critical_s = parse_period(request.critical_after)
+    status = await read_schedule_status(request.metrics_file, session)
+    return replace(status, verdict=with_age_limit(status.state, status.verdict, critical_s))
 
 
 async def read_schedule_status(metrics_file: Path | None, session: Session) -> ScheduleStatus:
@@ -95,16 +111,7 @@ def _find_move_obstacle(cluster: Cluster, state: BackupState) -> str:
     return find_move_obstacle(masters, kubernetes_minor(masters[0].api_server.image)) or ""
 
 
-@dataclass(frozen=True, slots=True)
-class NagiosRequest:
-    """The periods are passed unparsed, so that an invalid period is also reported to Nagios as UNKNOWN."""
-
-    warn_after: str
-    critical_after: str
-    metrics_file: Path | None
-
-
-async def evaluate_for_nagios(request: NagiosRequest, session: Session) -> NagiosResult:
+async def evaluate_for_nagios(request: StatusRequest, session: Session) -> NagiosResult:
     try:
         warn_s, critical_s = parse_period(request.warn_after), parse_period(request.critical_after)
         status = await read_schedule_status(request.metrics_file, session)

@@ -46,6 +46,13 @@ from orchestrator.core.backups.consistency import (
     find_comparison_point,
 )
 from orchestrator.core.backups.locations import Destination, LocalLocation
+from orchestrator.core.backups.plaintext import (
+    ENCRYPTION_ADVICE,
+    Plaintext,
+    exposure_refusal,
+    exposure_report,
+    refuse_after_encrypted,
+)
 from orchestrator.core.backups.retention import backups_to_remove, replaced_backup
 from orchestrator.core.checks.split import guard_backup
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -87,10 +94,23 @@ class BackupRequest:
     keep_days: float | None = None
     with_secrets: bool = False
     turn: tuple[int, int] = (0, 1)
+    plaintext: Plaintext = Plaintext.REFUSED
+    encryption_advice: str = ENCRYPTION_ADVICE
+
+    @property
+    def exposes_secrets(self) -> bool:
+        """Whether the backup would leave this machine unencrypted, although the operator has not asked for that."""
+        is_remote = not isinstance(self.destination, LocalLocation)
+        return is_remote and not self.packing.recipients and self.plaintext is not Plaintext.ACCEPTED
 
 
 async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
+    if request.exposes_secrets and request.plaintext is Plaintext.REFUSED:
+        raise exposure_refusal(request.destination, request.encryption_advice)
     async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
+        if request.exposes_secrets:
+            earlier = await _list_if_allowed(store, session.inventory.cluster)
+            refuse_after_encrypted(request.destination, earlier, request.encryption_advice)
         cluster = await session.cluster(needs=())
         run = new_run_id(cluster.clock)
         if isinstance(store, BackupDirectory):
@@ -99,7 +119,16 @@ async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
         result = await back_up(cluster, store, spool, run, request)
     if isinstance(request.destination, LocalLocation):
         return replace(result, writer_warning=await foresee_refusal(LocalLocation(result.path), None))
+    if request.exposes_secrets:
+        return replace(result, exposure_error=exposure_report(result.path, request.encryption_advice))
     return result
+
+
+async def _list_if_allowed(store: BackupStore, cluster: str) -> Sequence[StoredBackup]:
+    try:
+        return await store.list_backups(cluster)
+    except OrchestratorError:  # a store may allow writing, but not listing
+        return ()
 
 
 async def back_up(cluster: Cluster, store: BackupStore, spool: Spool, run: str, request: BackupRequest) -> BackupResult:

@@ -32,6 +32,7 @@ from orchestrator.app.sources.catalog import foresee_refusal, list_backups_at
 from orchestrator.core.backups.catalog import StoredBackup, snapshot_mismatch_error
 from orchestrator.core.backups.inspection import describe_verdict
 from orchestrator.core.backups.locations import Location, parse_destination, parse_location
+from orchestrator.core.backups.plaintext import FLEET_ADVICE
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.verdict import Question, is_healthy
 from orchestrator.core.diagnosis.wording import instruction
@@ -182,7 +183,14 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     if not policy.backups:
         raise UsageError(f"the fleet file does not specify where to store backups of {session.inventory.cluster}")
     packing = make_codec_options(policy.compress or "", policy.encrypt_to)
-    request = BackupRequest(parse_destination(policy.backups), packing, keep_count=policy.keep, turn=task.turn)
+    request = BackupRequest(
+        parse_destination(policy.backups),
+        packing,
+        keep_count=policy.keep,
+        turn=task.turn,
+        plaintext=task.plaintext,
+        encryption_advice=FLEET_ADVICE,
+    )
     backup = await take_backup(request, session)
     warning = f"; {backup.replacement_warning}" if backup.replaced else ""
     if error := backup.retention_error:
@@ -196,6 +204,8 @@ async def _back_up(task: ClusterTask, session: Session) -> ClusterOutcome:
     if names := sorted({finding.name for finding in backup.restore_blockers}):
         warning += f"; a restore would be blocked by {', '.join(names)}"
     summary = f"{backup.path}, {format_size(backup.metadata.file.size_bytes)}{warning}"
+    if exposure := backup.exposure_error:
+        return ClusterOutcome(f"{exposure.message}{warning}", SystemClock().time(), exposure)
     return ClusterOutcome(summary, SystemClock().time())
 
 

@@ -17,6 +17,7 @@ from orchestrator.adapters.fleet.local_processes import LocalProcesses
 from orchestrator.app.fleet.actions import execute_task
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.app.session.session import Session
+from orchestrator.core.backups.plaintext import Plaintext
 from orchestrator.core.inventory.fleet import FleetCluster
 from orchestrator.core.report.fleet import (
     ClusterResult,
@@ -62,6 +63,7 @@ class FleetRequest:
     render: Render = render_nothing  # unlike the session's, it can be pickled for a spawned process
     require_healthy: bool = False
     command_by_option: Mapping[str, str] = field(default_factory=dict)  # for the options that `fleet` lacks
+    plaintext: Plaintext = Plaintext.REFUSED
 
 
 async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
@@ -77,7 +79,8 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
         jobs = request.jobs or default_job_count(request.action)
         for task in tasks:
             preload(task)
-    tasks = tuple(task.model_copy(update={"require_healthy": request.require_healthy}) for task in tasks)
+    choices = {"require_healthy": request.require_healthy, "plaintext": request.plaintext}
+    tasks = tuple(task.model_copy(update=choices) for task in tasks)
     results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
     results = [
         result.model_copy(update={"what": name_commands(result.what, request.command_by_option)}) for result in results

@@ -10,6 +10,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import newest_backup_at, newest_scheduled_backup
 from orchestrator.core.backups.catalog import StoredBackup, require_newest_good
 from orchestrator.core.backups.locations import Location, parse_location
+from orchestrator.core.backups.plaintext import Plaintext
 from orchestrator.core.inventory.fleet import BackupPolicy
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.report.fleet import ClusterVerdict, FleetAction
@@ -38,6 +39,7 @@ class ClusterTask(Frozen):
     identity: str = ""
     host_timeout: str = ""
     require_healthy: bool = False
+    plaintext: Plaintext = Plaintext.REFUSED
     namesakes: dict[str, str] = Field(default_factory=dict)
 
     @property

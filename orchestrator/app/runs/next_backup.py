@@ -1,18 +1,25 @@
-"""Suggest a backup after a restore. A restored member begins a new WAL, which continues no older backup."""
+"""Suggest what the scheduled backups need after a run: a first backup, or their schedule on new masters."""
 
 from __future__ import annotations
 
 import asyncio
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.core.backups.cluster_schedule import MissingSchedule, find_missing_schedule, installed_settings
 from orchestrator.core.inventory.host_commands import suggest_on_host
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.steps import query_script
-from orchestrator.errors import NextStep
+from orchestrator.core.timeouts import reading_s
+from orchestrator.errors import NextStep, suggest_command
 
 
 async def suggest_backup(cluster: Cluster, plan: Plan) -> NextStep | None:
-    """Return the command that takes a scheduled backup, if a restored master archives its WAL."""
+    """Return the command that takes a scheduled backup, if a restored master archives its WAL.
+
+    A restored member begins a new WAL, which continues no older backup.
+    """
     if plan.snapshot is None or plan.leaves_no_quorum:
         return None
     name = plan.inventory.cluster
@@ -25,3 +32,18 @@ async def suggest_backup(cluster: Cluster, plan: Plan) -> NextStep | None:
         if output.exit_code == 0 and output.text.strip():
             return suggest_on_host(host.name, [f"systemctl start orchestrator-backup-{name}.service"], plan.inventory)
     return None
+
+
+async def look_for_missing_schedule(cluster: Cluster, plan: Plan) -> MissingSchedule | None:
+    is_rebuild = plan.kind is PlanKind.RESTORE and plan.rebuild is not None
+    if not is_rebuild and plan.kind is not PlanKind.JOIN:
+        return None
+    answer = await optional(query_schedules(cluster), reading_s(0))
+    if isinstance(answer, Unavailable):
+        cluster.reporter.note(f"the backup schedules were not read: {answer.reason}")
+        return None
+    schedules, unread = answer
+    if is_rebuild and not unread and installed_settings(cluster.inventory, schedules) is None:
+        # Only the archives of a schedule have its settings, and only since format 6.
+        return MissingSchedule(tuple(schedules), suggest_command("backup schedule"))
+    return find_missing_schedule(cluster.inventory, schedules)

@@ -81,6 +81,7 @@ class MasterSchedule:
         secrets: The status of its secrets archives, or None if it does not save its files.
         saved_paths: The files in its newest secrets archive.
         unmounted: The mount points that are to hold the directory, but are not mounted, outermost first.
+        deleted_for_room: How many backups its newest backup job has deleted before their time, to keep the disk free.
     """
 
     host: str
@@ -102,18 +103,24 @@ class MasterSchedule:
     saved_paths: frozenset[str] = frozenset()
     has_uploaded_backup: bool = False
     unmounted: tuple[str, ...] = ()
+    deleted_for_room: int = 0
+
+    @property
+    def has_jobs(self) -> bool:
+        """Whether it has more of a schedule than the copy of its settings."""
+        return any(not path.endswith(".json") for path in self.files)
 
     @property
     def takes_backups(self) -> bool:
         only_saves_files = self.secrets is not None and not self.directory
-        return (bool(self.files) or self.last_s is not None) and not only_saves_files
+        return (self.has_jobs or self.last_s is not None) and not only_saves_files
 
     @property
     def outcome(self) -> JobOutcome:
         return JobOutcome.parse(self.last)
 
     @property
-    def settings(self) -> ScheduleSettings:
+    def settings(self) -> ScheduleSettings | None:
         return read_settings(self.files)
 
 
@@ -160,6 +167,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
         saved_paths=frozenset(facts.get("saved", "").splitlines()),
         has_uploaded_backup=any(file.endswith(".json") for file in facts.get("uploaded", "").split()),
         unmounted=tuple(filter(is_host_path, facts.get("unmounted", "").splitlines())),
+        deleted_for_room=to_int(facts.get("deleted_for_room", "").strip()),
     )
 
 

@@ -10,7 +10,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass, replace
 
 from jinja2 import DictLoader, Environment, StrictUndefined
 
@@ -27,7 +27,12 @@ from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, 
 from orchestrator.core.text import format_duration
 from orchestrator.core.times import DAY_S, HOUR_S, WEEK_S, parse_period
 from orchestrator.errors import RefusedError, UsageError
+from orchestrator.frozen import canonical_text
 
+DEFAULT_KEEP = 28
+"""Without `--keep` and `--keep-days`. A full disk never reduces the backups to fewer."""
+FREE_DISK_PERCENT = 15
+"""Below this, kubelet evicts pods."""
 _DEFAULT_MASTER_COUNT = 2
 _UPLOAD_DELAY_S = 30  # after the archiver starts, which has usually finished by then
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
@@ -36,12 +41,15 @@ _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
-SCHEDULE_FORMAT = 5
+SCHEDULE_FORMAT = 6
 """The newest format version of a schedule's files and status files. A script that states no version has version 1.
 
 Version 2 adds the WAL archiver, version 3 the uploader, and version 4 the secrets archives. In version 5, each master
 has its own records and retention, and the schedule records its masters, its mount point and the holes in the WAL.
+Version 6 stores its settings as JSON.
 """
+SETTINGS_FILE = "schedule.json"
+"""The key of the settings' copy in ``schedule_file_paths``. `installed.read_settings` explains that copy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,6 +84,16 @@ class ScheduleSettings:
     @property
     def age_options(self) -> tuple[str, ...]:
         return tuple(word for key in self.encrypt_to for word in ("-r", key))
+
+    @property
+    def uploads_plaintext(self) -> bool:
+        return bool(self.upload) and not self.encrypt_to
+
+
+def format_settings(settings: ScheduleSettings) -> str:
+    """Return one line of JSON. A host deletes only files that begin with "Written by orchestrator"."""
+    comment = "Written by orchestrator: the options of `backup schedule`."
+    return canonical_text({"comment": comment, "format": SCHEDULE_FORMAT, "settings": asdict(settings)})
 
 
 def timer_period(text: str, *, weekly: bool = False) -> int:
@@ -126,6 +144,10 @@ def on_failure_unit(unit: str, cluster: str) -> str:
     return re.sub(r"^([^@]+@)(\.[a-z]+)$", rf"\g<1>orchestrator-backup-{cluster}\2", unit)
 
 
+def job_unit(job: str, cluster: str) -> str:
+    return f"orchestrator-{job}-{cluster}.service"
+
+
 def on_calendar(period_s: int, offset_s: int) -> str:
     """Return the systemd `OnCalendar=` value that fires ``offset_s`` seconds into every period (systemd.time(7))."""
     hours, minutes, seconds = offset_s // 3600, offset_s // 60 % 60, offset_s % 60
@@ -150,6 +172,13 @@ def _timer_value(period_s: int, offset_s: int) -> str:
     return "\nOnCalendar=".join(calendar_events(period_s, offset_s))
 
 
+def mount_unit(mount_point: str) -> str:
+    """Return the name of a mount point's unit, as `systemd-escape --path --suffix=mount` does."""
+    path = mount_point.strip("/")
+    escaped = re.sub(r"^\.|[^A-Za-z0-9:_./]", lambda match: f"\\x{ord(match[0]):02x}", path)
+    return f"{escaped.replace('/', '-') or '-'}.mount"
+
+
 def backup_directory(cluster: str, directory: str) -> str:
     """Return the directory for a cluster's backups on its masters: ``directory``, or the default if that is empty."""
     return directory or f"/var/backups/etcd-{cluster}"
@@ -158,11 +187,12 @@ def backup_directory(cluster: str, directory: str) -> str:
 def schedule_file_paths(host: Host, cluster: str) -> dict[str, str]:
     """Return the path of each of a schedule's files on a host, keyed by the name of its template.
 
-    These are the timers, their services and scripts, and a tmpfiles.d entry with which systemd removes leftovers after
-    a power cut.
+    These are the timers, their services and scripts, a copy of the settings, and a tmpfiles.d entry with which systemd
+    removes leftovers after a power cut.
     """
     units, state = host.paths.units, host.paths.state
     paths = {"backup.conf": f"/etc/tmpfiles.d/orchestrator-backup-{cluster}.conf"}
+    paths[SETTINGS_FILE] = f"{state}/schedule-{cluster}.json"
     for kind in _JOBS:
         paths |= {
             f"{kind}.{suffix}": posixpath.join(units, f"orchestrator-{kind}-{cluster}.{suffix}")
@@ -215,22 +245,26 @@ def render_schedule_files(
     """Render the schedule's files, and return their content by host and path.
 
     ``config_paths`` has what each host saves for `--with-secrets`. Without that option, a host that takes no backups
-    gets no files. ``mounts`` tells whether each path that a host's pods and balancers use is configuration.
+    gets only the settings. ``mounts`` tells whether each path that a host's pods and balancers use is configuration.
     ``mount_points`` has the one that holds each host's backup directory.
     """
     cluster = inventory.cluster
     offsets_s = backup_offsets(inventory, settings)
+    stored = format_settings(replace(settings, master_count=len(offsets_s)))
     files_by_host: dict[str, dict[str, str]] = {}
     for index, host in enumerate(inventory.hosts_to_stop):
         jobs = _wanted_jobs(settings, takes_backups=host.name in offsets_s)
         archive_offset_s = index * ARCHIVE_PERIOD_S // len(offsets_s) % ARCHIVE_PERIOD_S
+        mount_point = (mount_points or {}).get(host.name, "/")
         values = _common_values(host, cluster, settings) | {
+            "settings": stored,
             "upload_calendar": on_calendar(ARCHIVE_PERIOD_S, (archive_offset_s + _UPLOAD_DELAY_S) % ARCHIVE_PERIOD_S),
             "secrets_calendar": on_calendar(ARCHIVE_PERIOD_S, archive_offset_s),
             "turn": index,
             "turns": len(offsets_s),
             "peers": " ".join(name for name in offsets_s if name != host.name),
-            "mount": (mount_points or {}).get(host.name, "/"),
+            "mount": mount_point,
+            "mount_unit": "" if mount_point == "/" else mount_unit(mount_point),
         }
         if "backup" in jobs:
             values |= _backup_values(host, cluster, facts_by_host[host.name], distro, scripts)
@@ -244,9 +278,10 @@ def render_schedule_files(
             assert config_paths is not None
             own_mounts = (mounts or {}).get(host.name, {})
             values |= _secrets_values(inventory, facts_by_host[host.name], config_paths[host.name], own_mounts)
-        paths = schedule_file_paths(host, cluster).items()
-        files = {path: name for name, path in paths if name.partition(".")[0] in jobs}
-        files_by_host[host.name] = {path: _render(templates, name, values) for path, name in files.items()}
+        paths = schedule_file_paths(host, cluster)
+        names = [name for name in paths if name.partition(".")[0] in jobs]
+        files_by_host[host.name] = {paths[name]: _render(templates, name, values) for name in names}
+        files_by_host[host.name][paths[SETTINGS_FILE]] = f"{stored}\n"
     return files_by_host
 
 
@@ -318,6 +353,7 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
         "verify_script": paths["verify.sh"],
         "wal_script": paths["wal.sh"],
         "secrets_script": paths["secrets.sh"],
+        "settings_file": paths[SETTINGS_FILE],
         "with_secrets": settings.with_secrets,
         "host": host.name,
         "upload_script": paths["upload.sh"],
@@ -330,6 +366,8 @@ def _common_values(host: Host, cluster: str, settings: ScheduleSettings) -> dict
         "on_failure": settings.on_failure,
         "keep": "" if settings.keep is None else str(settings.keep),
         "days": "" if settings.keep_days is None else str(settings.keep_days),
+        "default_keep": DEFAULT_KEEP,
+        "free_percent": FREE_DISK_PERCENT,
         "verify_s": settings.verify_s,
         "period_s": settings.period_s,
         "wal": settings.wal,

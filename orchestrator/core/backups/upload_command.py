@@ -9,7 +9,7 @@ import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import dropwhile, pairwise
 
 _CREDENTIAL_NAME = (
     r"(secret|password2?|passwd|passphrase|(?<![a-z])pass|sshpass|token|bearer|\bsig|signature"
@@ -37,8 +37,20 @@ _SECRET_ARGUMENTS = {
 }
 """The option that precedes a secret, for programs where the option's name does not reveal that."""
 _SSHPASS = re.compile(rf"\bsshpass (-v )?-p ?{_LITERAL}")
-_CAREFUL_CURL = re.compile(r" (-[a-zA-Z#]*[fK]|--fail(-with-body)?( |$)|--config )|\b(s?ftps?|scp|smbs?|file)://")
-"""With other protocols than HTTP, curl fails by itself. A configuration file may have the option."""
+_CURL_SWITCHES = "[sSLkvgijlnNqRZ46#]*"
+"""Short options without a value, which may precede another in one word."""
+_FAILING_CURL = re.compile(rf" (-{_CURL_SWITCHES}f|--fail(-with-body)?( |$))")
+_UNREADABLE_CURL = re.compile(rf" (-{_CURL_SWITCHES}f?{_CURL_SWITCHES}K|--config )|\b(s?ftps?|scp|smbs?|file)://")
+"""With other protocols than HTTP, curl fails by itself. A configuration file may have any option."""
+_SENDING_CURL = re.compile(r" (-[a-zA-Z46#]*T|--upload-file )|@|\$\{?FILE\b")
+"""Tells an upload from another request, such as a heartbeat."""
+_STATUS_TEST = re.compile(r"%\{(http|response)_code\}.*(\be?grep |\btest |\[ |\bcase | = | == | -eq |\bawk )")
+_STATUS_EXAMPLE = """curl -sS -o /dev/null -w "%{http_code}" -T "$FILE" "https://HOST/$NAME" | grep -q ^2"""
+_WRAPPERS = frozenset(
+    ("sudo", "doas", "runuser", "env", "exec", "command", "nice", "ionice", "timeout", "time", "flock", "sshpass")
+)
+"""The programs that start the program in one of their arguments."""
+_KEYWORDS = frozenset(("if", "then", "else", "do", "while", "until", "!", "{", "("))
 _SEPARATORS = frozenset(("|", "||", "&&", ";", "&"))
 _SHELLS = frozenset(("sh", "ash", "dash", "bash", "ksh", "zsh", "su", "runuser", "flock"))
 """The programs that start another shell for the argument of their `-c`."""
@@ -68,15 +80,52 @@ def find_hidden_failure(command: str) -> str | None:
 
 
 def find_ignored_refusal(command: str) -> str | None:
-    """Say which program exits with 0 although the server refuses a file. Scripts use these forms, so it is no error."""
-    for words in _simple_commands(_split(command)):
-        programs = set(map(posixpath.basename, words))
-        text = " ".join(words)
-        if "curl" in programs and not _CAREFUL_CURL.search(text):
-            return "--upload: curl exits with 0 if the server refuses a file, so that would go unnoticed; add -f"
-        if "sftp" in programs and not re.search(r" -[a-zA-Z46]*b", text):
-            return "--upload: sftp exits with 0 if the server refuses a file, so that would go unnoticed; add -b -"
+    """Say which program exits with 0 although the server refuses a file."""
+    if any(not _FAILING_CURL.search(call) for call in _untested_http_uploads(command)):
+        return f"--upload: curl exits with 0 if the server refuses a file; test the status code: `{_STATUS_EXAMPLE}`"
+    if any(not re.search(r" -[46AaCfNpqrv]*b", call) for call in _calls_of("sftp", command)):
+        return "--upload: sftp exits with 0 if the server refuses a file, so that would go unnoticed; add -b -"
     return None
+
+
+def find_ignored_redirect(command: str) -> str | None:
+    """`-L` does not help: it would follow a redirect to a login page, which answers with 200."""
+    if not _untested_http_uploads(command):
+        return None
+    return (
+        "--upload: curl -f exits with 0 after a redirect, as from a moved bucket or a login page; "
+        f"test the status code: `{_STATUS_EXAMPLE}`"
+    )
+
+
+def _untested_http_uploads(command: str) -> list[str]:
+    if _STATUS_TEST.search(command):
+        return []
+    calls = _calls_of("curl", command)
+    return [call for call in calls if _SENDING_CURL.search(call) and not _UNREADABLE_CURL.search(call)]
+
+
+def _calls_of(program: str, command: str) -> Iterator[str]:
+    """Yield each simple command that runs the program, also in an inner shell. A path or a user may have its name."""
+    for simple in _simple_commands(_split(command)):
+        words = list(dropwhile(lambda word: word in _KEYWORDS or re.match(r"\w+=", word), simple))
+        names = [posixpath.basename(word) for word in words]
+        if names and _starts_program(names, program):
+            yield " ".join(words)
+        if not _SHELLS.isdisjoint(names):
+            for script in _inner_scripts(words):
+                yield from _calls_of(program, script)
+
+
+def _starts_program(names: Sequence[str], program: str) -> bool:
+    if names[0] not in _WRAPPERS:
+        return names[0] == program
+    # The last word is an argument, and so is the word after `-u`.
+    return any(name == program and before != "-u" for before, name in pairwise(names[:-1]))
+
+
+def _inner_scripts(words: Sequence[str]) -> list[str]:
+    return [script for option, script in pairwise(words) if re.fullmatch(r"-[a-z]*c", option)]
 
 
 def _has_secret_argument(words: Sequence[str]) -> bool:
@@ -105,7 +154,7 @@ def _discards_and_list(words: Sequence[str]) -> bool:
 def _has_inner_pipeline(words: Sequence[str]) -> bool:
     if _SHELLS.isdisjoint(map(posixpath.basename, words)):
         return False
-    return any(re.fullmatch(r"-[a-z]*c", option) and "|" in _split(script) for option, script in pairwise(words))
+    return any("|" in _split(script) for script in _inner_scripts(words))
 
 
 def _simple_commands(words: Sequence[str]) -> Iterator[Sequence[str]]:

@@ -25,12 +25,17 @@ def validate_upload_command(text: str, *, with_wal: bool) -> str:
         raise UsageError("--upload: plans and logs show the command, so keep its credentials in a file on the masters")
     if problem := find_hidden_failure(text):
         raise UsageError(f"--upload: {problem}")
-    variables = set(re.findall(r"\$\{?(FILE|NAME)\b", text))
+    variables = command_variables(text)
     if not variables:
         raise UsageError(f"--upload: the command uses neither $FILE nor $NAME; write it {_EXAMPLE}")
     if with_wal and "NAME" not in variables:
         raise UsageError(f"--upload: the command needs $NAME to keep the WAL directories separate; write it {_EXAMPLE}")
     return text
+
+
+def command_variables(command: str) -> set[str]:
+    """Return which of `FILE` and `NAME` a command uses."""
+    return set(re.findall(r"\$\{?(FILE|NAME)\b", command))
 
 
 def upload_program(command: str) -> str:
@@ -45,12 +50,15 @@ class UploadStatus(Frozen):
     Attributes:
         good_at_s: When the uploader last finished uploading all files, in seconds since 1970, or null if it never has.
         pending_files: How many files its newest run has not uploaded yet.
+        older_files: How many files from before the command changed it could not upload. They are no failure, because
+            a destination that allows only new files refuses those that it has.
         last: How its newest run ended: `good`, `failed REASON` or `skipped REASON`.
         failure: Why files are not being uploaded, or an empty string if the uploader works.
     """
 
     good_at_s: int | None
     pending_files: int
+    older_files: int = 0
     last: str
     failure: str
 
@@ -60,6 +68,12 @@ class UploadStatus(Frozen):
             return f"{pluralize(self.pending_files, 'file')} waiting"
         if self.good_at_s is None:
             return "never completed" if self.last else "not run yet"
+        if self.older_files:
+            older = pluralize(self.older_files, "older file")
+            return (
+                f"new files copied as of {format_utc(self.good_at_s)}; {older} failed, and will be tried again: "
+                "the destination may have them already"
+            )
         return f"complete as of {format_utc(self.good_at_s)}; the copy itself is not read"
 
 
@@ -85,5 +99,9 @@ def read_upload_status(facts: Mapping[str, str]) -> UploadStatus | None:
     elif idle_s < -MAX_CLOCK_AHEAD_S:
         failure = "the last upload is dated in the future"
     return UploadStatus(
-        good_at_s=good_at_s, pending_files=to_int(values.get("pending", "")), last=last, failure=failure
+        good_at_s=good_at_s,
+        pending_files=to_int(values.get("pending", "")),
+        older_files=to_int(values.get("older", "").partition(" ")[0]),
+        last=last,
+        failure=failure,
     )

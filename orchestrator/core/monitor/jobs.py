@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from orchestrator.core.backups.catalog import is_backup_of
+from orchestrator.core.backups.cluster_schedule import lacking_backups
 from orchestrator.core.backups.installed import read_format
 from orchestrator.core.backups.schedule_status import JobOutcome
-from orchestrator.core.backups.schedules import backup_offsets
-from orchestrator.core.backups.upload_command import find_ignored_refusal
+from orchestrator.core.backups.schedules import FREE_DISK_PERCENT
+from orchestrator.core.backups.upload_command import find_ignored_redirect, find_ignored_refusal
 from orchestrator.core.backups.wal_archive import describe_gap
 from orchestrator.core.monitor.problem import CHECK, Level, Problem, is_outdated, renew, run_jobs
 from orchestrator.core.monitor.state import BackupState, BackupStatus
-from orchestrator.core.text import join_names, truncate_list
+from orchestrator.core.text import join_names, pluralize, truncate_list
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S, SCHEDULED_BACKUP_S
 
 _OWN_RECORDS_FORMAT = 5
@@ -23,6 +24,7 @@ def check_jobs(state: BackupState) -> Iterator[Problem]:
         yield from _check_verification(state, status)  # its command takes a backup too
         yield from _check_backups(state, status)
         yield from _check_archive(state, status)
+        yield from _check_room(state, host)
         if not status.timer_active:
             yield Problem(Level.WARNING, host, "a timer is not running", renew(state))
     for host, schedule in state.schedules.items():
@@ -58,6 +60,15 @@ def _check_backups(state: BackupState, status: BackupStatus) -> Iterator[Problem
     elif status.outcome is JobOutcome.SKIPPED:
         is_over = steps != CHECK
         yield Problem(Level.OK if is_over else Level.WARNING, host, f"the last backup was {status.last}", steps)
+
+
+def _check_room(state: BackupState, host: str) -> Iterator[Problem]:
+    if count := state.schedules[host].deleted_for_room:
+        what = (
+            f"the last job deleted {pluralize(count, 'backup')} that --keep-days would keep, to leave "
+            f"{FREE_DISK_PERCENT}% free in {state.directory(host)}; free some space there, or keep fewer backups"
+        )
+        yield Problem(Level.WARNING, host, what)
 
 
 def _find_faulty_file(state: BackupState, host: str) -> str | None:
@@ -97,8 +108,8 @@ def _check_archive(state: BackupState, status: BackupStatus) -> Iterator[Problem
     for gap in wal.gaps:
         what = f"the WAL archive has a {describe_gap(gap)}; that lasts until the backups before it expire or are moved"
         yield Problem(Level.WARNING, host, what)
-    if not wal.has_live_window and host in state.listings:
-        is_due = (status.age_s or 0) > state.schedules[host].settings.period_s + SCHEDULED_BACKUP_S
+    if not wal.has_live_window and host in state.listings and state.settings:
+        is_due = (status.age_s or 0) > state.settings.period_s + SCHEDULED_BACKUP_S
         what = "no moment since its newest backup can be recovered until it takes another"
         yield Problem(Level.WARNING if is_due else Level.OK, host, what, run_jobs(state, host, "backup"))
 
@@ -123,9 +134,9 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
     settings = state.settings
     if settings is None:
         return
-    if len(state.scheduled.keys() | state.unread.keys()) < (settings.master_count or 0):
-        lacking = [host for host in backup_offsets(state.inventory, settings) if host not in state.scheduled]
-        what = f"the schedule is for {settings.master_count} masters, but is not installed on {join_names(lacking)}"
+    if lacking := lacking_backups(state.inventory, state.schedules):
+        masters = pluralize(settings.master_count or 0, "master")
+        what = f"the schedule is for {masters}, but is not installed on {join_names(lacking)}"
         yield Problem(Level.WARNING, "", what, renew(state))
     older = [host for host, schedule in state.scheduled.items() if read_format(schedule.files) < _OWN_RECORDS_FORMAT]
     older = [host for host in older if state.schedules[host].directory]  # otherwise only some of its files are left
@@ -136,7 +147,9 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
         what = "the schedule is from an older release, and does not record its masters, its mount or holes in the WAL"
         yield Problem(Level.OK, "", what, renew(state))
     if refusal := find_ignored_refusal(settings.upload):
-        yield Problem(Level.OK, "", refusal)
+        yield Problem(Level.WARNING, "", refusal)
+    elif redirect := find_ignored_redirect(settings.upload):
+        yield Problem(Level.OK, "", redirect)
 
 
 def _shares_directory(state: BackupState, host: str) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.backups.catalog import (
+    BackupMetadata,
     StoredBackup,
     cluster_uid,
     from_different_clusters,
@@ -14,6 +15,7 @@ from orchestrator.core.backups.recoverable import configured_keys, missing_keys
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.etcd import check_etcd_version, check_quota
 from orchestrator.core.checks.settings import check_kubernetes_version
+from orchestrator.core.checks.snapshot import check_snapshot_alarms
 from orchestrator.core.checks.start import api_server_version
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.host_commands import suggest_on_hosts
@@ -40,6 +42,7 @@ def check_latest(state: BackupState) -> Iterator[Problem]:
     yield from _check_origin(state, latest)
     yield from _check_keys(state, latest)
     yield from _check_versions(state, latest)
+    yield from _check_alarms(state, latest)
 
 
 def _explain_refusal(state: BackupState, refusal: str) -> Problem:
@@ -130,6 +133,20 @@ def _check_keys(state: BackupState, latest: StoredBackup) -> Iterator[Problem]:
         yield Problem(Level.WARNING, "", what, take_backup(state))
     elif recorded and not any(map(configured_keys, state.facts.values())):
         yield Problem(Level.OK, "", "the encryption keys were not compared: no API server's could be read", CHECK)
+
+
+def _check_alarms(state: BackupState, latest: StoredBackup) -> Iterator[Problem]:
+    metadata = latest.metadata
+    assert metadata is not None
+    recorded = metadata.snapshot if isinstance(metadata, BackupMetadata) else metadata
+    findings = list(check_snapshot_alarms(recorded, ()))
+    # A new backup helps only once etcd is rid of the alarm, and `check` says how to clear that.
+    is_raised = any(facts.member.live and facts.member.live.alarms for facts in state.facts.values())
+    steps = CHECK if is_raised else take_backup(state)
+    if refusals := blockers(findings):
+        yield Problem(Level.CRITICAL, "", f"a restore refuses {latest.file}: {refusals[0].what}", steps)
+    elif findings:
+        yield Problem(Level.OK, "", f"a restore of {latest.file} warns: {findings[0].what}", steps)
 
 
 def _check_versions(state: BackupState, latest: StoredBackup) -> Iterator[Problem]:

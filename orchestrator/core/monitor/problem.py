@@ -9,7 +9,7 @@ from orchestrator.core.backups.catalog import cluster_uid
 from orchestrator.core.backups.installed import outdated_values, suggest_renewal
 from orchestrator.core.backups.recoverable import missing_keys
 from orchestrator.core.backups.schedule_status import JobOutcome
-from orchestrator.core.backups.schedules import member_values
+from orchestrator.core.backups.schedules import job_unit, member_values
 from orchestrator.core.inventory.host_commands import suggest_on_hosts
 from orchestrator.core.monitor.state import BackupState
 from orchestrator.errors import NextStep, suggest_command
@@ -60,7 +60,7 @@ def run_jobs(state: BackupState, host: str, *jobs: str) -> Steps:
         steps.append(suggest_on_hosts({host: mounts}, state.inventory))
     if is_outdated(state, host):
         steps += renew(state)
-    starts = [f"systemctl start orchestrator-{job}-{state.inventory.cluster}.service" for job in jobs]
+    starts = [f"systemctl start {job_unit(job, state.inventory.cluster)}" for job in jobs]
     return (*steps, suggest_on_hosts({host: starts}, state.inventory))
 
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from functools import cached_property
 
 from orchestrator.core.backups.archiver import WalStatus, evaluate_archive
 from orchestrator.core.backups.catalog import StoredBackup, cluster_uid, good_backups_of, newest_good_backup
+from orchestrator.core.backups.cluster_schedule import installed_settings
 from orchestrator.core.backups.recoverable import Listings, own_backups
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, VerificationStatus, age_at
 from orchestrator.core.backups.schedules import ScheduleSettings, backup_directory
@@ -104,13 +105,7 @@ class BackupState:
 
     @cached_property
     def settings(self) -> ScheduleSettings | None:
-        """The settings of the installed schedule, or None if no master that takes backups has responded."""
-        whole_first = sorted(self.scheduled.values(), key=lambda schedule: not schedule.directory)
-        found = [schedule.settings for schedule in whole_first]
-        if not found:
-            return None
-        count = max(len(found), *(settings.master_count or 0 for settings in found))
-        return replace(found[0], master_count=min(count, len(self.inventory.masters)))
+        return installed_settings(self.inventory, self.schedules)
 
     @cached_property
     def serving(self) -> dict[str, str]:
@@ -125,6 +120,12 @@ class BackupState:
             if oldest is None or not is_other:
                 uids[host] = live.kube_system_uid or ""
         return uids
+
+    @cached_property
+    def with_data(self) -> list[str]:
+        """The serving members, except for empty ones, which count as serving if no backup shows an earlier cluster."""
+        members = {host: self.facts[host].member.live for host in self.serving}
+        return [host for host, live in members.items() if live and not live.lacks_kube_system]
 
     @cached_property
     def statuses(self) -> dict[str, BackupStatus]:

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
 
 from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.backups.schedule_status import age_at
 from orchestrator.core.monitor.jobs import check_jobs
 from orchestrator.core.monitor.latest import check_latest
-from orchestrator.core.monitor.problem import CHECK, Level, Problem
+from orchestrator.core.monitor.problem import CHECK, Level, Problem, renew, take_backup
 from orchestrator.core.monitor.state import BackupState
-from orchestrator.core.text import hosts_by_cause
+from orchestrator.core.text import format_duration, hosts_by_cause
 from orchestrator.errors import suggest_command
 
 
@@ -41,8 +41,9 @@ def evaluate_backups(state: BackupState) -> BackupVerdict:
     elif state.unread:
         problems.append(Problem(Level.UNKNOWN, "", "no schedule was found elsewhere"))
     else:
-        problems.append(Problem(Level.UNKNOWN, "", "no master has a schedule", (suggest_command("backup schedule"),)))
-    ranked = tuple(sorted(problems, key=lambda problem: -problem.level))
+        steps = renew(state) or (suggest_command("backup schedule"),)
+        problems.append(Problem(Level.UNKNOWN, "", "no master has a schedule", steps))
+    ranked = _rank(problems)
     latest = state.latest
     if not isinstance(latest, StoredBackup):
         return BackupVerdict(ranked)
@@ -50,6 +51,22 @@ def evaluate_backups(state: BackupState) -> BackupVerdict:
     ages_s = (age_at(int(latest.taken_at_s), int(now_s)) for now_s in (state.schedules[host].now_s, state.now_s))
     age_s = next((age_s for age_s in ages_s if age_s is not None), None)
     return BackupVerdict(ranked, f"{host}:{state.directory(host)}/{latest.file}", age_s)
+
+
+def with_age_limit(state: BackupState, verdict: BackupVerdict, critical_after_s: int) -> BackupVerdict:
+    """Make the verdict critical if the backup that `latest` chooses is too old."""
+    if verdict.age_s is None or verdict.age_s <= critical_after_s:
+        return verdict
+    limit = format_duration(critical_after_s)
+    what = f"the newest good backup is {format_duration(verdict.age_s)} old, and --critical-after is {limit}"
+    # Another problem is the likely cause, so its command comes first.
+    steps = next((problem.steps for problem in verdict.problems if problem.level and problem.steps), take_backup(state))
+    problems = (*verdict.problems, Problem(Level.CRITICAL, "", what, steps))
+    return replace(verdict, problems=_rank(problems))
+
+
+def _rank(problems: Iterable[Problem]) -> tuple[Problem, ...]:
+    return tuple(sorted(problems, key=lambda problem: -problem.level))
 
 
 def _check_access(state: BackupState) -> Iterator[Problem]:

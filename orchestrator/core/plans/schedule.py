@@ -51,7 +51,7 @@ class SchedulePlanner:
         names = ", ".join(posixpath.basename(path) for path in affected if path.endswith(".timer"))
         if texts:
             name = StepName.COMMIT_SET_TIMER
-            title = f"write {names}, with services and scripts"
+            title = f"write {names}, with services and scripts" if names else "record the settings; no job runs here"
             files = tuple(part for path in paths for part in (path, texts.get(path, "")))
             sums = tuple(part for path in paths for part in (path, _sha256(texts.get(path, ""))))
             done = query_script(

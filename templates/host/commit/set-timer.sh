@@ -16,4 +16,6 @@ while [ "$#" -gt 0 ]; do
     fi
     shift 2
 done
-systemctl daemon-reload && systemctl enable --quiet $timers && systemctl restart $timers
+systemctl daemon-reload || exit 1
+[ -n "$timers" ] || exit 0 # This host only keeps a copy of the settings.
+systemctl enable --quiet $timers && systemctl restart $timers

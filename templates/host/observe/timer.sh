@@ -16,7 +16,7 @@ units_in_state() { # STATE PATH...: prints the names of the units among these fi
 describe_uploader() ( # SCRIPT
     echo "unit orchestrator-upload-$(schedule_setting cluster "$1")"
     echo "installed $(stat -c %Y "$1")"
-    for kind in last good pending; do
+    for kind in last good pending older; do
         record=$(schedule_setting folder "$1")/.upload.$kind.$(schedule_setting uploader "$1")
         if [ -f "$record" ]; then echo "$kind $(head -n 1 "$record")"; fi
     done
@@ -95,6 +95,7 @@ if [ -n "$folder" ]; then
     fact unmounted unmounted_paths "$mount"
     record .last | fact last
     record .good | fact good
+    record .room | fact deleted_for_room
     record .verify.last | fact verify_last
     record .verify.good | fact verify_good
 fi

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import shlex
 
 from tests.e2e.backup_years.site import SHARE
 
@@ -86,6 +87,8 @@ async def etcd_starts_empty(site, host):
     await site.start_etcd(site.masters)
     site.create_kubernetes()
     yield "critical", "check"
+    site.schedule(wal=False)
+    assert not site.schedule()["jobs"], "a backup of this etcd would bury the real ones"
     await site.start(host, "backup")
     yield "critical", "check"
     restore = f"orchestrator restore -i demo.yml --snapshot {real} --override quorum-healthy --override other-cluster"
@@ -149,7 +152,11 @@ async def a_backup_is_due_at_boot(site, host):
 
 async def a_master_is_replaced(site, host):
     await site.cluster.run(host, "systemctl stop $(cd /etc/systemd/system && ls orchestrator-*.timer)")
-    await site.cluster.run(host, "rm /etc/systemd/system/orchestrator-* /var/lib/orchestrator/*-demo.sh")
+    await site.cluster.run(host, "rm /etc/systemd/system/orchestrator-* /etc/tmpfiles.d/orchestrator-*")
+    await site.cluster.run(host, "cd /var/lib/orchestrator && rm *-demo.sh *-demo.json")
+    checked = json.loads(site.run("orchestrator check -i demo.yml --json"))
+    assert "schedule-missing" in [finding["name"] for finding in checked["findings"]]
+    assert site.upload in shlex.split(checked["next"])
     yield "warning"
 
 
@@ -168,9 +175,55 @@ async def the_destination_was_down(site, host):
 async def the_upload_command_is_edited(site, host):
     site.upload += "; true"
     site.schedule()
-    for each in site.scheduled:
-        await site.start(each, "backup", "upload", "upload")
     yield "ok"
+    await site.start(host, "upload", "upload")
+    status = json.loads(site.run("orchestrator backup status -i demo.yml --json"))
+    assert all(master["upload"]["older_files"] for master in status["masters"])
+    yield "ok"
+
+
+async def a_new_destination_is_down(site, host):
+    await site.cluster.run(host, "touch /root/vault-is-down")
+    site.upload += "; :"
+    failed = [(job["host"], job["job"]) for job in site.schedule(exit_code=20)["jobs"] if not job["is_good"]]
+    assert failed == [(host.member, "upload")]
+    await site.cluster.run(host, "rm /root/vault-is-down")
+    yield "warning"
+
+
+async def the_command_is_repeated(site, host):
+    site.schedule()  # an earlier event may have left a reason to renew it
+    before = await _in_folder(site, host, "ls")
+    assert site.schedule()["changes"] == []
+    assert await _in_folder(site, host, "ls") == before
+    yield "ok"
+
+
+async def the_operator_forgets_the_options(site, host):
+    refusal = json.loads(site.run("orchestrator backup schedule -i demo.yml --every 12h --keep 3 --json", exit_code=3))
+    assert not json.loads(site.run(refusal["next"]))["jobs"]
+    yield "ok"
+    assert not site.schedule()["jobs"]
+
+
+async def the_retention_would_fill_the_disk(site, host):
+    options = f"--every 1m --keep-days 36500 --upload '{site.upload}' --json"
+    refusal = json.loads(site.run(f"orchestrator backup schedule -i demo.yml {options}", exit_code=3))
+    assert "schedule-room" in refusal["error"]
+    yield "ok"
+
+
+async def etcd_has_an_alarm(site, host):
+    member = site.cluster.member(host)
+    member_id = member.call("/v3/maintenance/status", {})["header"]["member_id"]
+    alarm = {"memberID": member_id, "alarm": "CORRUPT"}
+    member.call("/v3/maintenance/alarm", {**alarm, "action": "ACTIVATE"})
+    await site.start(host, "backup")
+    status = json.loads(site.run("orchestrator backup status -i demo.yml --json", exit_code=3))
+    assert status["problems"][0]["next"] == "orchestrator check -i demo.yml"
+    member.call("/v3/maintenance/alarm", {**alarm, "action": "DEACTIVATE"})
+    site.run("orchestrator plan -i demo.yml --snapshot latest --override quorum-healthy", exit_code=3)
+    yield "critical"
 
 
 async def a_backup_rots(site, host):

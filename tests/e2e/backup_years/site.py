@@ -58,7 +58,8 @@ class Site:
         self.create_kubernetes()
         self.run(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml")
         (self.cluster.laptop / "fleet.yml").write_text("format: 1\nclusters: [{inventories: [demo.yml]}]\n")
-        self.schedule()
+        jobs = [(job["host"], job["job"]) for job in self.schedule()["jobs"]]
+        assert jobs == [(host.member, job) for host in self.scheduled for job in ("backup", "verify", "wal", "upload")]
 
     def _silence_timers(self, host):
         """The events start the jobs. A job that ran in the middle of an event would change its verdict."""
@@ -72,9 +73,11 @@ class Site:
         )
         self.rewrite_secrets()
 
-    def schedule(self):
-        options = f"--every 1d --keep 3 --wal --verify 7d --folder {self.folder} --upload '{self.upload}'"
-        self.run(f"orchestrator backup schedule -i demo.yml {options}")
+    def schedule(self, *, wal=True, exit_code=0):
+        options = f"--every 1d --keep 3 --verify 7d --folder {self.folder} --upload '{self.upload}' --unencrypted"
+        if wal:
+            options += " --wal"
+        return json.loads(self.run(f"orchestrator backup schedule -i demo.yml {options} --json", exit_code=exit_code))
 
     def path(self, host, path):
         return host_path(self.site, host, path)
@@ -112,7 +115,7 @@ class Site:
         await self.on(hosts, f"mv /root/etcd.yaml {MANIFESTS}")
         await self.cluster.wait_healthy(self.masters)
 
-    def run(self, command, *, may_fail=False):
+    def run(self, command, *, exit_code=0):
         """Run a command on the laptop, and confirm what it asks."""
         command = re.sub(r"(orchestrator (backup schedule|restore) -i demo.yml)", r"\1 --confirm demo", command)
         began_s = time.monotonic()
@@ -126,5 +129,5 @@ class Site:
             check=False,
         )
         print(f"  $ {command}  # exit {ended.returncode}, {time.monotonic() - began_s:.1f} s", flush=True)
-        assert ended.returncode == 0 or may_fail, (ended.stdout + ended.stderr)[-2500:]
+        assert ended.returncode == exit_code, (ended.stdout + ended.stderr)[-2500:]
         return ended.stdout

@@ -18,6 +18,7 @@ async def live_through(seed, directory, names):
     generator = random.Random(seed)
     site = Site(directory, is_shared=seed % 2 == 0)
     await site.boot()
+    follow_advice(site, "ok", "command")  # a new schedule has run its jobs
     for host in site.scheduled * 3:
         await site.start(host, "backup", "wal", "verify")
     events = [event for event in EVENTS if not names or event.__name__ in names]
@@ -35,12 +36,12 @@ async def live_through(seed, directory, names):
 
 
 def follow_advice(site, verdict, advice):
-    status = json.loads(site.run(STATUS))
+    status = json.loads(site.run(STATUS, exit_code=3 if verdict == "critical" else 0))
     problems = [problem for problem in status["problems"] if problem["level"] != "ok"]
     print("".join(f"    {problem['level']}: {problem['what']}\n" for problem in status["problems"]), end="")
     assert status["verdict"] == verdict, problems
     if verdict == "critical":
-        assert '"bad"' in site.run("orchestrator fleet status fleet.yml --json", may_fail=True)
+        assert '"bad"' in site.run("orchestrator fleet status fleet.yml --json", exit_code=3)
     commands = {problem["next"] for problem in problems}
     if advice == "check":
         assert commands == {"orchestrator check -i demo.yml"}

@@ -53,14 +53,14 @@ class Masters:
         (self.etc / "api.yaml").write_text(f"- --encryption-provider-config={self.etc}/keys.yaml\n")
         host.program("age", AGE)
         host.program("systemctl", '[ "$1" = is-active ]')
-        self._install()
+        self.install()
 
-    def _install(self) -> None:
+    def install(self, suffix: str = "") -> None:
         hosts = []
         facts = builders.masters()
         for master in self.cluster.inventory.masters:
             home = self.host.root / master.name
-            home.mkdir()
+            home.mkdir(exist_ok=True)
             hosts.append(
                 master.model_copy(
                     update={"paths": Paths(state=str(home), units=str(home), manifests=f"{self.etc}/manifests")}
@@ -71,7 +71,7 @@ class Masters:
             api = type(own.api)(client_ca=f"{self.etc}/ca.crt", encryption=f"{self.etc}/keys.yaml")
             facts[master.name] = replace(builders.altered(own, config=config), api=api, pods=())
         inventory = self.cluster.inventory.model_copy(update={"hosts": tuple(hosts)})
-        upload = f'cp "$FILE" {self.store}'
+        upload = f'cp "$FILE" {self.store}{suffix}'
         settings = ScheduleSettings(
             3600, 1, str(self.folder), encrypt_to=(self.recipient,), upload=upload, with_secrets=True
         )
@@ -114,6 +114,21 @@ def masters(host: FakeHost) -> Masters:
     return Masters(host)
 
 
+def test_edited_upload_command_saves_an_archive_that_the_destination_lacks(masters: Masters) -> None:
+    masters.back_up()
+    assert masters.run("secrets") == masters.run("upload") == 0
+    credentials = masters.host.root / "store.conf"
+    credentials.write_text("x")
+    masters.install(f"; : --config {credentials}")
+    masters.host.program("cp", f'[ ! -e "$2/${{1##*/}}" ] && exec {shutil.which("cp")} "$@"')
+    assert masters.run("secrets") == 0
+    for path in masters.store.glob("*z.[dj]*"):
+        path.unlink()  # as if the installation had taken a backup
+    assert masters.run("upload") == 0
+    assert masters.status().is_possible
+    assert str(credentials) not in [file.path for file in masters.open(f"{masters.store}/").files["master-1"]]
+
+
 def test_uploaded_copy_has_every_master_and_no_plaintext(masters: Masters) -> None:
     assert "no secrets archive yet" in masters.status().summary
     assert masters.run("secrets") == 0
@@ -127,7 +142,8 @@ def test_uploaded_copy_has_every_master_and_no_plaintext(masters: Masters) -> No
     assert masters.status().is_possible
     archive = masters.open(f"{masters.store}/")
     assert tuple(archive.files) == MASTERS
-    assert {Path(file.path) for file in archive.files["master-3"]} == {masters.etc, *masters.etc.iterdir()}
+    settings = masters.host.root / "master-3/schedule-prod-1.json"
+    assert {Path(file.path) for file in archive.files["master-3"]} == {masters.etc, *masters.etc.iterdir(), settings}
     assert masters.open(archive.address) == archive
     for directory in (masters.folder, masters.store, masters.host.root / "master-3"):
         assert not [path for path in directory.rglob("*") if path.is_file() and b"SECRET" in path.read_bytes()]

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import shlex
 import shutil
+import threading
 import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
 
 from harness import snapshots
 from orchestrator.core.backups.schedule_status import read_schedule
+from orchestrator.core.backups.upload_command import find_ignored_redirect
 from orchestrator.core.backups.uploads import UploadStatus, upload_program
 from tests.integration.cli.command import run_forked
 from tests.integration.templates.archiving_master import Master, name
@@ -91,8 +94,65 @@ def test_old_files_that_the_destination_refuses_do_not_block_new_ones(master: Ma
     assert master.archive() == 0
     new = master.add_backup(4)
     assert upload(master)[:3] == [*files_of(new), f"wal/{master.series()[0].name}/{name(4)}.gz"]
+    assert (status(master).failure, status(master).older_files) == ("", 6)
+
+
+@pytest.mark.every_shell
+def test_older_files_are_tried_in_two_runs_and_then_daily_but_the_newest_is_never_excused(master: Master) -> None:
+    master.write(0)
+    assert master.archive() == 0
+    old, newest = (master.add_backup(0, age_s) for age_s in (60, 30))
+    upload(master)
+    master.install(upload=f"{STORE} elsewhere").write(1)
+    assert master.archive() == 0
+    master.host.program("store", f"case $1 in *.db) exit 1 ;; esac; {COPY}")
+    assert upload(master, 1) == [newest.name, f"wal/{master.series()[0].name}/{name(0)}.gz"]
+    master.host.program("store", f'[ "$1" != {old.name} ] && {COPY}')
+    assert [upload(master) for _ in range(3)] == [[*files_of(newest), old.name], [old.name], []]
+    assert "2 older files failed" in status(master).summary
+    master.host.program("store", COPY)
+    next(master.folder.glob(".upload.older.*")).write_text(f"2 2 {int(time.time()) - 86400}\n")
+    assert upload(master) == files_of(old)
     assert status(master).summary.startswith("complete")
-    assert upload(master) == []
+
+
+def test_backlog_gives_way_to_a_new_backup(master: Master) -> None:
+    oldest, old, newest, later = (master.add_backup(None, age_s) for age_s in (90, 60, 30, 0))
+    hidden = later.rename(master.host.root / later.name)
+    master.host.program("store", f'[ "$1" != {old.name} ] || mv {hidden} {later}')
+    assert upload(master) == [*files_of(newest), old.name]
+    assert upload(master) == [*files_of(later), files_of(old)[1], *files_of(oldest)]
+
+
+@pytest.mark.parametrize(("store", "exit_code"), [("case $1 in OLD) sleep 8 ;; esac", 0), ("exit 1", 1)])
+def test_installation_waits_only_for_the_newest_files(master: Master, store: str, exit_code: int) -> None:
+    old, newest = (master.add_backup(None, age_s) for age_s in (60, 30))
+    master.host.program("store", store.replace("OLD", old.name))
+    master.host.program("systemctl", f"exec sh {master.host.state}/upload-prod-1.sh")
+    values = {"unit": "u", "folder": master.folder, "uploader": "prod-1.master-1", "names": files_of(newest)[1:]}
+    assert master.host.look("backup/await_upload.sh", **values).returncode == exit_code
+    assert old.name not in read_status(master.host, ".upload.done")
+
+
+@pytest.mark.parametrize(("code", "exit_code"), [(201, 0), (301, 1), (302, 1), (403, 1)])
+def test_advised_curl_command_fails_unless_the_server_stores_the_file(
+    master: Master, code: int, exit_code: int
+) -> None:
+    class Handler(BaseHTTPRequestHandler):
+        def do_PUT(self) -> None:
+            self.rfile.read(int(self.headers["Content-Length"]))
+            self.send_response(code)
+            self.end_headers()
+
+    advised = find_ignored_redirect("curl -f -T $FILE https://vault/").split("`")[1]
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        command = advised.replace("https://HOST", f"http://127.0.0.1:{server.server_port}")
+        master.install(upload=command.replace("curl", f"{shutil.which('curl')} -H Expect: --noproxy 127.0.0.1"))
+        master.add_backup(None)
+        upload(master, exit_code)
+        server.shutdown()
+    assert bool(status(master).failure) == bool(exit_code)
 
 
 def test_upgrade_does_not_excuse_a_destination_that_is_down(master: Master) -> None:

@@ -78,6 +78,31 @@ def test_backup_changed_on_disk_is_detected(host: FakeHost, snapshot: Path) -> N
     assert verify_files(host) == [".verify.last", ".verify.lock"]
 
 
+@pytest.mark.parametrize(
+    ("reads", "result"),
+    [
+        ("fail real", "good"),
+        ("1 real", "good"),
+        ("1 2 3", "reliably"),
+        ("fail fail 1", "reliably"),
+        ("fail 1 1", "moved"),
+    ],
+)
+def test_backup_is_moved_only_after_two_equal_wrong_sums(
+    host: FakeHost, snapshot: Path, reads: str, result: str
+) -> None:
+    path = verify_script(host, snapshot)
+    (host.root / "reads").write_text("\n".join(reads.split()) + "\n")
+    flaky = f"""sha256sum() {{
+        read -r kind <{host.root}/reads && sed -i 1d {host.root}/reads
+        case $kind in real) command sha256sum ;; fail) printf '%064d  -\\n' 1; false ;; *) printf '%064d  -\\n' "$kind" ;; esac
+    }}"""
+    path.write_text(f"{flaky}\n{path.read_text()}")
+    run(host, path)
+    assert result in read_status(host, ".verify.last")
+    assert len(backups(host)) == (0 if result == "moved" else 1)
+
+
 def test_page_damaged_before_backup_is_detected(host: FakeHost, snapshot: Path) -> None:
     """The sha256 matches, because the member itself sent the damaged page."""
     path = verify_script(host, snapshot)

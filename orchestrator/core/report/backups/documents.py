@@ -154,12 +154,14 @@ class ScheduleDocument(Document):
     """The changes that `backup schedule` would make to the masters' files, as diff lines.
 
     ``changes`` is empty if the schedule is up to date. ``restore_blockers`` would prevent restoring its backups.
+    ``warnings`` are about the disks' room, and about the losses that `--override` has accepted.
     """
 
     kind: Literal["schedule"] = "schedule"
     changes: tuple[str, ...]
     restore_blockers: tuple[Finding, ...] = ()
     upload_warning: str | None = None
+    warnings: tuple[Finding, ...] = ()
 
 
 class PutBackDocument(Document):

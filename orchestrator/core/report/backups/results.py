@@ -26,7 +26,7 @@ from orchestrator.core.report.backups.documents import (
     SnapshotComparison,
     WalPosition,
 )
-from orchestrator.core.report.findings import restore_warnings
+from orchestrator.core.report.findings import group_findings, restore_warnings
 from orchestrator.core.report.output import Lines, Result, Suggesting, Summary
 from orchestrator.core.report.replay import unchecked_lines
 from orchestrator.core.text import (
@@ -58,6 +58,7 @@ class BackupResult(Summary):
         restore_blockers: What would prevent restoring this backup.
         is_in_sudo_log: Whether sudo on the master has logged the download.
         writer_warning: Why a restore would not choose this backup from its directory.
+        exposure_error: Set if it has left this machine unencrypted, although the operator has not asked for that.
     """
 
     path: str
@@ -73,6 +74,7 @@ class BackupResult(Summary):
     restore_blockers: tuple[Finding, ...] = ()
     is_in_sudo_log: bool = False
     writer_warning: str | None = None
+    exposure_error: OrchestratorError | None = None
 
     @property
     def replacement_warning(self) -> str:
@@ -89,7 +91,7 @@ class BackupResult(Summary):
         if self.secrets and self.secrets.failed:
             text = f"{self.secrets.path} lacks the files of {', '.join(self.secrets.failed)}"
             return UnverifiedError(text, suggest_command("check"))
-        return self.retention_error
+        return self.retention_error or self.exposure_error
 
     def lines(self) -> Lines:
         path, metadata = self.path, self.metadata
@@ -257,22 +259,34 @@ class BackupList(Result):
 
 @dataclass(frozen=True)
 class ScheduleChange(Result):
-    """A change to the schedule, as a diff of its files and in words. ``plan`` is None if nothing changes."""
+    """A change to the schedule, as a diff of its files and in words.
+
+    Attributes:
+        plan: None if nothing changes.
+        first_jobs: The jobs that each host is to run once, after the plan.
+    """
 
     diffs: tuple[str, ...]
     plan: Plan | None = None
     restore_blockers: tuple[Finding, ...] = ()
     summary: Lines = ()
     upload_warning: str | None = None
+    findings: tuple[Finding, ...] = ()
+    first_jobs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        texts = (*restore_warnings(self.restore_blockers), self.upload_warning)
+        texts = [*restore_warnings(self.restore_blockers), self.upload_warning]
+        for hosts, finding in group_findings(self.findings):
+            texts.append(f"{hosts}: {finding.what}" if finding.host else finding.what)
         return tuple(f"warning: {text}" for text in texts if text)
 
     def document(self) -> ScheduleDocument:
         return ScheduleDocument(
-            changes=self.diffs, restore_blockers=self.restore_blockers, upload_warning=self.upload_warning
+            changes=self.diffs,
+            restore_blockers=self.restore_blockers,
+            upload_warning=self.upload_warning,
+            warnings=self.findings,
         )
 
 

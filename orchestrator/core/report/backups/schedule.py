@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.backups.installed import read_settings
 from orchestrator.core.backups.schedule_status import MasterSchedule
-from orchestrator.core.backups.schedules import ScheduleSettings, backup_offsets, on_failure_unit, scheduled_jobs
+from orchestrator.core.backups.schedules import (
+    DEFAULT_KEEP,
+    FREE_DISK_PERCENT,
+    ScheduleSettings,
+    backup_offsets,
+    on_failure_unit,
+    scheduled_jobs,
+)
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.report.findings import group_hosts_by_message
@@ -15,6 +22,7 @@ from orchestrator.core.text import format_duration, pluralize
 from orchestrator.core.times import DAY_S, HOUR_S, WEEK_S
 
 _MAX_TIMES = 4
+_ONLY_SETTINGS = "update the copy of the settings"
 _JOB_NAMES = {
     "backup": "backups",
     "verify": "test restores",
@@ -29,10 +37,11 @@ def schedule_lines(
     settings: ScheduleSettings | None,
     installed: Mapping[str, MasterSchedule],
     changing: Mapping[str, Mapping[str, str]],
+    first_jobs: Collection[str] = (),
 ) -> Lines:
     """Describe a schedule, or its removal if ``settings`` is None.
 
-    ``changing`` has the new files of each master that changes.
+    ``changing`` has the new files of each master that changes. ``first_jobs`` are the hosts that run jobs at once.
     """
     lines = [("cluster", inventory.cluster)]
     if settings:
@@ -47,8 +56,11 @@ def schedule_lines(
         for host in inventory.hosts_to_stop
         if host.name in changing
     ]
+    changes = [change for change in changes if change[1] != _ONLY_SETTINGS] or changes
     for number, (change, hosts) in enumerate(group_hosts_by_message(changes).items()):
         lines.append(("" if number else "changes", f"{', '.join(hosts)}: {change}"))
+    if first_jobs:
+        lines.append(("then", f"{', '.join(first_jobs)}: run the new jobs once, unless etcd is down or empty"))
     return tuple(lines)
 
 
@@ -76,6 +88,8 @@ def _other_job_lines(cluster: str, settings: ScheduleSettings) -> Iterator[tuple
         yield "WAL", "not archived (see --wal)"
     if settings.verify_s:
         yield "tested", f"{_every(settings.verify_s)}, by a test restore of each master's newest backup"
+    elif settings.encrypt_to:
+        yield "tested", "never: the masters cannot decrypt the backups (see `rehearse --identity`)"
     else:
         yield "tested", "never (see --verify)"
     if settings.upload:
@@ -102,7 +116,10 @@ def _describe_retention(settings: ScheduleSettings) -> str:
     kept = "all backups" if settings.keep is None else f"the newest {settings.keep:,} on each master"
     if settings.keep_days is None:
         return kept
-    return f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup is always kept"
+    text = f"{kept}, for at most {pluralize(settings.keep_days, 'day')}; the newest backup is always kept"
+    if settings.keep is None:
+        text += f"; with under {FREE_DISK_PERCENT}% of the disk free, as few as {DEFAULT_KEEP}"
+    return text
 
 
 def _ending_options(old: ScheduleSettings, new: ScheduleSettings) -> Iterator[str]:
@@ -124,15 +141,16 @@ def _ending_options(old: ScheduleSettings, new: ScheduleSettings) -> Iterator[st
 
 
 def _describe_change(host: Host, cluster: str, installed: MasterSchedule, files: Mapping[str, str]) -> str:
-    if not installed.files:
-        return "install this schedule"
+    remaining = scheduled_jobs(host, cluster, files)
+    if not installed.has_jobs:
+        return "install this schedule" if remaining else _ONLY_SETTINGS
     if dict(installed.files) == files:
         return "start the timers, which are not running"
-    remaining = scheduled_jobs(host, cluster, files)
     ending = [_JOB_NAMES[job] for job in scheduled_jobs(host, cluster, installed.files) if job not in remaining]
-    if files:
-        ending += _ending_options(installed.settings, read_settings(files))
+    settings = read_settings(files)
+    if remaining and installed.settings and settings:
+        ending += _ending_options(installed.settings, settings)
     effect = f", which STOPS {', '.join(ending)}" if ending else ""
-    if files:
+    if remaining:
         return f"replace the installed schedule and all its options{effect}"
     return f"remove the schedule{effect}; existing backups stay in {installed.directory or 'their directory'}"

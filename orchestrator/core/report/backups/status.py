@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from orchestrator.core.backups.rebuild_status import RebuildStatus
-from orchestrator.core.monitor.problem import Problem
+from orchestrator.core.monitor.problem import Level, Problem
 from orchestrator.core.monitor.state import BackupState, BackupStatus
 from orchestrator.core.monitor.verdict import BackupVerdict
 from orchestrator.core.report.backups.documents import BackupProblem, BackupStatusDocument
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import ShellLine, format_duration, format_size, printable
+from orchestrator.errors import OrchestratorError, RefusedError
 
 
 @dataclass(frozen=True)
@@ -19,6 +20,13 @@ class ScheduleStatus(Summary, Suggesting):
     state: BackupState
     verdict: BackupVerdict
     rebuild: RebuildStatus
+
+    @property
+    def error(self) -> OrchestratorError | None:
+        """The lines have the cause and its command, so the error has no `next:` of its own."""
+        if self.verdict.level is not Level.CRITICAL:
+            return None
+        return RefusedError(f"the backups are critical: {printable(describe_problem(self.verdict.problems[0]))}")
 
     def lines(self) -> Lines:
         lines = [line for status in self.state.statuses.values() for line in _master_lines(status)]

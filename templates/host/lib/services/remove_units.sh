@@ -3,7 +3,7 @@
 remove_units() {
     for path; do
         [ -e "$path" ] || continue
-        grep -q '^# Written by orchestrator' "$path" || refuse "$path was not written by orchestrator"
+        grep -qE '^(# |\{"comment":")Written by orchestrator' "$path" || refuse "$path was not written by orchestrator"
     done
     for path; do
         [ -e "$path" ] || continue

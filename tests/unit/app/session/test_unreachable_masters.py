@@ -12,7 +12,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.codec import CodecOptions
 from orchestrator.adapters.stores.directory import BackupDirectory
-from orchestrator.app.backups.schedules import plan_schedule
+from orchestrator.app.backups.schedules import ScheduleChoices, plan_schedule
 from orchestrator.app.backups.take import BackupRequest, back_up
 from orchestrator.app.salvage.command import salvage
 from orchestrator.app.salvage.request import SalvageRequest
@@ -73,7 +73,7 @@ async def test_schedule_is_refused_if_current_one_cannot_be_read() -> None:
         cluster(), inventory=builders.inventory(1, 0), connections=Connections({"master-1": cast(Remote, NoTimers())})
     )
     with pytest.raises(UnreachableError, match=r"(?s)cannot read the schedule.*master-1: no response in time"):
-        await plan_schedule(single_master, None)
+        await plan_schedule(single_master, None, ScheduleChoices())
 
 
 def test_salvage_result_lists_unreachable_masters() -> None:

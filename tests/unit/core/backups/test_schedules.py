@@ -17,6 +17,7 @@ from orchestrator.core.backups.schedules import (
     ScheduleSettings,
     calendar_events,
     diff_schedule_files,
+    mount_unit,
     on_calendar,
     on_failure_unit,
     parse_unit,
@@ -51,6 +52,28 @@ def test_on_failure_unit_is_added_to_the_service() -> None:
     unit = "After=network-online.target remote-fs.target\nOnFailure=alert@backup.service\n\n[Service]\n"
     assert unit in service
     assert unit.replace("OnFailure=alert@backup.service\n", "") in "".join(files()["master-1"].values())
+
+
+@pytest.mark.parametrize(
+    ("path", "unit"),
+    [
+        ("/mnt/nas", "mnt-nas.mount"),
+        ("/srv/etcd-backups", r"srv-etcd\x2dbackups.mount"),
+        ("/.a/b.c", r"\x2ea-b.c.mount"),
+    ],
+)
+def test_every_job_is_ordered_after_the_mount_without_requiring_it(path: str, unit: str) -> None:
+    assert mount_unit(path) == unit
+    settings = replace(SETTINGS, wal=True, upload="store $NAME", encrypt_to=("age1a",), with_secrets=True)
+    cluster, facts = builders.inventory(), builders.masters()
+    paths = dict.fromkeys(facts, ("/etc/kubernetes",))
+    texts = render_schedule_files(
+        cluster, facts, KUBLR, builders.scripts(), read_templates(), settings, paths, mount_points={"master-1": path}
+    )
+    services = [text for name, text in texts["master-1"].items() if name.endswith(".service")]
+    assert [f"After={unit}" in service.splitlines() for service in services] == [True] * 4
+    assert "Requires" not in "".join(services)
+    assert ".mount" not in "".join(texts["master-2"].values())
 
 
 @pytest.mark.parametrize(("text", "seconds"), [("1m", 60), ("15m", 900), ("90m", 5400), ("6h", 21600), ("1d", 86400)])
@@ -136,9 +159,9 @@ def test_killed_verification_counts_as_failed() -> None:
     assert status.last == "failed; see journalctl -u orchestrator-verify-p.service on master-1"
 
 
-def test_first_masters_take_turns_and_the_rest_get_no_schedule() -> None:
+def test_first_masters_take_turns_and_the_rest_get_only_the_settings() -> None:
     rendered = files()
-    assert [len(texts) for texts in rendered.values()] == [4, 4, 0]
+    assert [len(texts) for texts in rendered.values()] == [5, 5, 1]
     times = [text for texts in rendered.values() for path, text in texts.items() if path.endswith(".timer")]
     assert "OnCalendar=*-*-* 00/6:00:00" in times[0]
     assert "OnCalendar=*-*-* 03/6:00:00" in times[1]
@@ -154,7 +177,7 @@ def files_with_verification(**changes: Any) -> dict[str, dict[str, str]]:
 
 def test_verification_times_are_staggered_across_masters() -> None:
     rendered = files_with_verification()
-    assert [len(texts) for texts in rendered.values()] == [7, 7, 0]
+    assert [len(texts) for texts in rendered.values()] == [8, 8, 1]
     unit_path = "/etc/systemd/system/orchestrator-verify-prod-1"
     calendars = [
         rendered[name][f"{unit_path}.timer"].split("OnCalendar=")[1].split("\n")[0] for name in ("master-1", "master-2")
@@ -240,7 +263,7 @@ def test_up_to_two_masters_take_backups_by_default(masters: int, scheduled: int)
     texts = render_schedule_files(
         cluster, builders.masters(masters), KUBLR, builders.scripts(), read_templates(), settings
     )
-    assert sum(map(bool, texts.values())) == scheduled
+    assert sum(len(files) > 1 for files in texts.values()) == scheduled
 
 
 def test_period_that_straddles_hours_needs_several_events() -> None:

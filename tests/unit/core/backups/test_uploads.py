@@ -1,12 +1,14 @@
 """Which upload commands are accepted, and how the uploader's state is reported."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.backups.schedule_losses import refuse_unsafe_upload
 from orchestrator.core.backups.uploads import read_upload_status, upload_program, validate_upload_command
 from orchestrator.core.report.backups.monitoring import prometheus_metrics
-from orchestrator.errors import UsageError
+from orchestrator.errors import RefusedError, UsageError
 from tests.unit.core.backups.sample_schedule import ON_ONE, master_schedule, nagios, schedule_files, status_of
 
 
@@ -71,6 +73,7 @@ def test_refused_command(command: str, words: str) -> None:
         ("installed 9000", {}, "not run yet", 0),
         ("good 6400", {}, "complete as of", 0),
         ("good 9000\npending 2", {}, "2 files waiting", 0),
+        ("good 9000\nolder 6 2 9000", {}, "6 older files failed", 0),
         ("good 6399\nlast 9900 skipped", {}, "not caught up", 1),
         ("installed 1", {}, "not caught up", 1),
         ("good 999999", {}, "in the future", 1),
@@ -90,22 +93,36 @@ def test_text_nagios_and_metrics_agree(records: str, units: dict[str, str], word
 
 
 @pytest.mark.parametrize(
-    ("command", "advice"),
+    ("command", "problem"),
     [
-        ('curl -sS -T "$FILE" https://vault/$NAME', "add -f"),
-        ('gzip <$FILE | /usr/bin/curl --fail-early -T - "$URL"', "add -f"),
-        ('echo "put $FILE" | sftp vault', "add -b -"),
-        ('curl -fsS -T "$FILE" https://vault/', None),
-        ('curl -sSf -T "$FILE" https://vault/', None),
-        ('curl -T "$FILE" https://vault/ --fail-with-body', None),
+        ('curl -sS -T "$FILE" https://vault/$NAME', "refuses"),
+        ('gzip <$FILE | /usr/bin/curl --fail-early -T - "$URL"', "refuses"),
+        ('curl -w "%{http_code}" -T "$FILE" https://vault/', "refuses"),
+        ("curl -ofile --data-binary @$NAME https://vault/", "refuses"),
+        ('HOME=/x timeout 60 curl -T "$FILE" https://vault/', "refuses"),
+        ("""sh -c 'curl -T "$FILE" https://vault/'""", "refuses"),
+        ('echo "put $FILE" | sftp vault', "refuses"),
+        ('echo "put $FILE" | sftp -oPubkeyAuthentication=yes vault', "refuses"),
+        ('curl -fsS -T "$FILE" https://vault/', "redirect"),
+        ('curl -sSLf -T "$FILE" https://vault/', "redirect"),
+        ('curl -T "$FILE" https://vault/ --fail-with-body', "redirect"),
+        ('curl -sS -o /dev/null -w "%{http_code}" -T "$FILE" "https://HOST/$NAME" | grep -q ^2', None),
+        ('code=$(curl -w "%{http_code}" -T "$FILE" https://vault/); test "$code" = 201', None),
+        ('test "$(curl -w %{response_code} -T $FILE https://vault/)" = 201', None),
         ('curl -K /root/curlrc -T "$FILE"', None),
         ('curl -T "$FILE" sftp://vault/', None),
+        ('rclone copyto "$FILE" store:; curl https://heartbeat/ping', None),
         ('echo "put $FILE" | sftp -qb - vault', None),
         ('rclone copyto "$FILE" sftp:etcd/', None),
+        ('cp "$FILE" /srv/sftp', None),
+        ('sudo -u sftp cp "$FILE" /srv/sftp', None),
     ],
 )
-def test_program_that_ignores_a_refusal_is_only_a_note(command, advice):
-    assert validate_upload_command(command, with_wal=False) == command
-    status = status_of(master_schedule(files=schedule_files(replace(ON_ONE, upload=command))["master-1"]))
-    assert [problem.what.rpartition("; ")[2] for problem in status.verdict.problems] == ([advice] if advice else [])
-    assert nagios(status).code == 0
+def test_command_that_ignores_a_refusal_is_refused_if_new_and_a_warning_if_installed(command, problem):
+    settings = replace(ON_ONE, upload=validate_upload_command(command, with_wal=False))
+    refuse_unsafe_upload(settings, settings, unencrypted=False)
+    with pytest.raises(RefusedError, match="exits with 0") if problem == "refuses" else nullcontext():
+        refuse_unsafe_upload(ON_ONE, settings, unencrypted=True)
+    status = status_of(master_schedule(files=schedule_files(settings)["master-1"]))
+    assert [problem in each.what for each in status.verdict.problems] == ([True] if problem else [])
+    assert nagios(status).code == (1 if problem == "refuses" else 0)

@@ -190,7 +190,7 @@ def rendered(*, wal: bool) -> dict[str, dict[str, str]]:
 
 def test_masters_that_take_backups_archive_every_five_minutes() -> None:
     files, timer = rendered(wal=True), "/etc/systemd/system/orchestrator-wal-prod-1.timer"
-    assert [len(texts) for texts in files.values()] == [7, 7, 0]
+    assert [len(texts) for texts in files.values()] == [8, 8, 1]
     assert "OnCalendar=*-*-* *:00/5:00\n" in files["master-1"][timer]
     assert "OnCalendar=*-*-* *:02/5:30\n" in files["master-2"][timer]
 

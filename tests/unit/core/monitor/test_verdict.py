@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import shlex
 from dataclasses import replace
 
@@ -14,6 +15,7 @@ from orchestrator.core.backups.schedules import ScheduleSettings
 from orchestrator.core.backups.secrets_status import SecretsStatus
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.trust import Trust
+from orchestrator.core.monitor.verdict import with_age_limit
 from orchestrator.core.report.backups.monitoring import prometheus_metrics
 from tests.support import builders
 from tests.support.releases import RELEASES, age_order, written_by
@@ -34,7 +36,11 @@ from tests.unit.core.backups.sample_schedule import (
 ONE = master_schedule()
 TWO = master_schedule("master-2", good_s=90_000)
 ON_TWO = schedule_files(replace(ON_ONE, master_count=2))
-OLDER = {path: text.replace("# format: 5", "").replace("peers=", "x=") for path, text in ON_TWO["master-2"].items()}
+OLDER = {
+    path: re.sub(r"(?m)^(# format:|# settings:|peers=).*", "", text)
+    for path, text in ON_TWO["master-2"].items()
+    if not path.endswith(".json")
+}
 NEXT_YEAR = NOW_S + 365 * 24 * HOUR
 SAVED = SecretsStatus(archive="a", is_uploaded=False, failure="", lacks=())
 DOWN = builders.masters()
@@ -50,6 +56,10 @@ BACK_UP, CHECK, RENEW = (
 def with_keys(*keys):
     """The API server is on another host."""
     return serving() | {"master-3": serving(encryption="/e.yaml", trust=Trust(encryption_keys=keys))["master-3"]}
+
+
+def bare(number, files=()):
+    return MasterSchedule(f"master-{number}", dict(files))
 
 
 def case(name, verdict, words, command, *schedules, **changes):
@@ -145,8 +155,20 @@ CASES = [
     case("other address", "ok", "", "", facts=OTHER_CERTIFICATE),
     case("other address fails", "warning", "outdated", RENEW, replace(ONE, last="failed"), facts=OTHER_CERTIFICATE),
     case("not mounted", "warning", "/nas is not mounted", "mount /nas", replace(ONE, unmounted=("/nas",))),
-    case("replaced", "warning", "not installed on master-2", "--on 2", replace(ONE, files=ON_TWO["master-1"])),
-    case("replaced, older", "warning", "not installed on master-1", "--on 2", replace(TWO, files=OLDER)),
+    case("replaced", "warning", "not installed on master-2", "--on 2", replace(ONE, files=ON_TWO["master-1"]), bare(2)),
+    case("only one, replaced", "unknown", "no master has", RENEW, bare(1), bare(3, schedule_files()["master-3"])),
+    case("replaced, older", "warning", "not installed on master-1", "--on 2", replace(TWO, files=OLDER), bare(1)),
+    case("short of room", "warning", "deleted 3 backups", "", replace(ONE, deleted_for_room=3)),
+    case("alarm cleared", "critical", "alarm CORRUPT", BACK_UP, backups=[backup(alarms=("CORRUPT",))]),
+    case(
+        "alarm raised",
+        "critical",
+        "authentication on",
+        CHECK,
+        backups=[backup(alarms=("NOSPACE",), auth_enabled=True)],
+        facts=serving({"alarms": ("NOSPACE",)}),
+    ),
+    case("alarm that a restore clears", "ok", "alarm NOSPACE", BACK_UP, backups=[backup(alarms=("NOSPACE",))]),
     case("older", "ok", "older release", RENEW, ONE, replace(TWO, files=OLDER)),
     case(
         "older, shared",
@@ -190,6 +212,7 @@ def test_every_format_prints_the_verdict(schedules, changes, verdict, words, com
     assert document.verdict == verdict
     assert dict(status.lines())["status"] == verdict.upper()
     assert nagios(status).code == code
+    assert bool(status.error) == (verdict == "critical")
     assert f'etcd_backup_status{{cluster="prod-1"}} {code}\n' in prometheus_metrics(status)
     if words:
         assert words in str(status.lines())
@@ -200,7 +223,10 @@ def test_every_format_prints_the_verdict(schedules, changes, verdict, words, com
 
 @pytest.mark.parametrize(("age_s", "code"), [(HOUR, 0), (3 * HOUR, 1), (5 * HOUR, 2)])
 def test_nagios_adds_the_age_of_the_backup_that_latest_chooses(age_s, code):
-    result = nagios(status_of(master_schedule(good_s=NOW_S - age_s)))
+    status = status_of(master_schedule(good_s=NOW_S - age_s))
+    limited = replace(status, verdict=with_age_limit(status.state, status.verdict, 4 * HOUR))
+    assert bool(limited.error) == (code == 2)
+    result = nagios(status)
     assert result.code == code
     assert result.line.endswith(f"newest good backup is {age_s // HOUR}h old | age={age_s}s;7200;14400")
 
@@ -239,8 +265,10 @@ def test_renewal_has_the_installed_options(seed):
     )
     files = schedule_files(settings)[f"master-{settings.master_count}"]
     assert read_settings(files) == settings
+    assert read_settings({path: text for path, text in files.items() if path.endswith(".json")}) == settings
     (problem,) = status_of(master_schedule(files=files, active=False)).document().problems[-1:]
     assert {settings.upload, *keys} - {""} <= set(shlex.split(problem.next))
+    assert ("--unencrypted" in problem.next) == settings.uploads_plaintext
 
 
 @pytest.mark.parametrize("release", RELEASES)

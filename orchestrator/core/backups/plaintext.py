@@ -1,0 +1,47 @@
+"""Whether a backup may leave the laptop unencrypted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.locations import Destination
+from orchestrator.errors import RefusedError, UnverifiedError
+
+ENCRYPTION_ADVICE = "add --encrypt-to KEY, or accept that with --unencrypted"
+FLEET_ADVICE = "set `encrypt_to` in the fleet file, or accept that with --unencrypted"
+
+
+class Plaintext(StrEnum):
+    """What happens to an unencrypted backup for a remote store.
+
+    A script's backup is stored and reported, because a refusal would end backups that nobody watches.
+    """
+
+    ACCEPTED = "accepted"
+    REFUSED = "refused"
+    REPORTED = "reported"
+
+    @classmethod
+    def choose(cls, *, unencrypted: bool, is_at_terminal: bool) -> Plaintext:
+        if unencrypted:
+            return cls.ACCEPTED
+        return cls.REFUSED if is_at_terminal else cls.REPORTED
+
+
+def exposure_refusal(destination: Destination, advice: str) -> RefusedError:
+    return RefusedError(f"{destination} would get every Secret in plain text: {advice}")
+
+
+def exposure_report(path: str, advice: str) -> UnverifiedError:
+    return UnverifiedError(f"{path} is stored, but has every Secret in plain text: {advice}")
+
+
+def refuse_after_encrypted(destination: Destination, backups: Iterable[StoredBackup], advice: str) -> None:
+    """Raise RefusedError if the newest of the cluster's backups there is encrypted: the key was probably forgotten."""
+    newest = max(backups, key=lambda backup: backup.taken_at_s, default=None)
+    if newest and newest.file.endswith(".age"):
+        raise RefusedError(
+            f"{destination} would get every Secret in plain text, although {newest.file} there is encrypted: {advice}"
+        )

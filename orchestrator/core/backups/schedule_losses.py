@@ -1,0 +1,81 @@
+"""What `backup schedule` refuses, because an option that the operator has left out would lose or expose data."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from orchestrator.core.backups.installed import schedule_options
+from orchestrator.core.backups.plaintext import ENCRYPTION_ADVICE
+from orchestrator.core.backups.schedule_room import retained_count
+from orchestrator.core.backups.schedules import DEFAULT_KEEP, ScheduleSettings
+from orchestrator.core.backups.upload_command import find_ignored_refusal
+from orchestrator.core.backups.uploads import command_variables
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.errors import NextStep, RefusedError, suggest_retry
+
+_RETENTION = frozenset(("keep", "keep_days"))
+
+
+def check_omissions(installed: ScheduleSettings, wanted: ScheduleSettings, typed: Collection[str]) -> Iterator[Finding]:
+    """``typed`` are the names of the options on the command line, as in a `NextStep`."""
+    if _RETENTION.isdisjoint(typed) and _keeps_more_than_default(installed, wanted):
+        option = f"--keep {installed.keep}" if installed.keep else f"--keep-days {installed.keep_days}"
+        what = f"without the installed {option}, all but the newest {DEFAULT_KEEP} backups would be deleted"
+        yield _loss(Check.SCHEDULE_RETENTION, what)
+    if installed.encrypt_to and not wanted.encrypt_to:
+        action = "stored and uploaded" if wanted.upload else "stored"
+        what = f"without the installed --encrypt-to, every Secret would be {action} in plain text"
+        yield _loss(Check.SCHEDULE_ENCRYPTION, what)
+    if installed.upload and not wanted.upload:
+        yield _loss(Check.SCHEDULE_UPLOAD, "without the installed --upload, no backup would be copied off the masters")
+
+
+def _keeps_more_than_default(installed: ScheduleSettings, wanted: ScheduleSettings) -> bool:
+    """Count both the backups that it has, and those that it would have at a shorter period."""
+    count = retained_count(replace(installed, period_s=min(installed.period_s, wanted.period_s)))
+    return count is not None and count > DEFAULT_KEEP
+
+
+def _loss(name: Check, what: str) -> Finding:
+    return block(name, "", what, f"to accept that: --override {name}", can_override=True)
+
+
+def suggest_keeping(
+    cluster: str,
+    installed: ScheduleSettings,
+    wanted: ScheduleSettings,
+    typed: Collection[str],
+    refused: Collection[str],
+) -> NextStep:
+    """Return the typed command with the installed options that it lacks, as far as they can be combined.
+
+    ``refused`` are the names of the blockers. A loss that the operator has overridden is not undone.
+    """
+    left_out = set(typed)
+    if not _RETENTION.isdisjoint(typed) or Check.SCHEDULE_RETENTION not in refused:
+        left_out |= _RETENTION
+    if Check.SCHEDULE_UPLOAD not in refused:
+        left_out |= {"upload", "unencrypted"}
+    if Check.SCHEDULE_ENCRYPTION not in refused:
+        left_out.add("encrypt_to")
+    if wanted.upload and "NAME" not in command_variables(wanted.upload):
+        left_out.add("wal")
+    is_encrypted = bool(wanted.encrypt_to) or Check.SCHEDULE_ENCRYPTION in refused
+    if not is_encrypted:
+        left_out.add("with_secrets")
+    changes = {name: value for name, value in schedule_options(cluster, installed).items() if name not in left_out}
+    if is_encrypted:
+        changes |= {"verify": None, "unencrypted": None}
+    return suggest_retry(**changes)
+
+
+def refuse_unsafe_upload(installed: ScheduleSettings | None, wanted: ScheduleSettings, *, unencrypted: bool) -> None:
+    """Raise RefusedError for an upload that hides failures or exposes Secrets, unless it runs like that already."""
+    is_installed = installed is not None and installed.upload == wanted.upload
+    if not is_installed and (problem := find_ignored_refusal(wanted.upload)):
+        raise RefusedError(problem)
+    is_renewal = is_installed and installed is not None and installed.uploads_plaintext
+    if wanted.uploads_plaintext and not unencrypted and not is_renewal:
+        raise RefusedError(f"--upload would send every Secret in plain text: {ENCRYPTION_ADVICE}")

@@ -1,0 +1,117 @@
+"""Whether the masters' disks have room for all the backups that a schedule would keep."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from orchestrator.core.backups.schedules import DEFAULT_KEEP, FREE_DISK_PERCENT, ScheduleSettings
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.model.finding import Finding, block, unchecked, warn
+from orchestrator.core.text import format_size, pluralize, to_int
+from orchestrator.core.times import DAY_S
+from orchestrator.errors import NextStep, suggest_retry
+
+
+@dataclass(frozen=True, slots=True)
+class BackupDisk:
+    """The filesystem of one master's backup directory.
+
+    Attributes:
+        stored_bytes: The size of the cluster's backups that are there already.
+        backup_bytes: The size of one backup, which is that of etcd's database.
+    """
+
+    device: str
+    total_bytes: int
+    free_bytes: int
+    stored_bytes: int
+    backup_bytes: int
+
+    @property
+    def reserve_bytes(self) -> int:
+        return self.total_bytes * FREE_DISK_PERCENT // 100
+
+    @property
+    def is_share(self) -> bool:
+        return ":/" in self.device or self.device.startswith("//")
+
+
+def read_disk(output: str, database_bytes: int) -> BackupDisk | None:
+    """Parse the output of ``templates/host/observe/backup_disk.sh``. Return None if a size is unknown."""
+    facts = parse_facts(output)
+    sizes_kib = [to_int(word) for word in facts.get("sizes", "").split()]
+    if len(sizes_kib) != 3 or not sizes_kib[0] or not database_bytes:
+        return None
+    total_kib, _, free_kib = sizes_kib
+    stored_bytes = sum(map(to_int, facts.get("backups", "").split()))
+    return BackupDisk(facts.get("device", "").strip(), total_kib * 1024, free_kib * 1024, stored_bytes, database_bytes)
+
+
+def retained_count(settings: ScheduleSettings) -> int | None:
+    """Return how many backups a master ends up with, or None if the settings show no limit."""
+    limits = []
+    if settings.keep:
+        limits.append(settings.keep)
+    if settings.keep_days:
+        limits.append(settings.keep_days * DAY_S // settings.period_s)
+    return min(limits, default=None)
+
+
+def check_room(
+    installed: ScheduleSettings | None, wanted: ScheduleSettings, disks: Mapping[str, BackupDisk | None]
+) -> Iterator[Finding]:
+    """Block a retention that would leave too little of a disk free. The WAL archive is not estimated.
+
+    It is only a warning if the installed schedule needs as much, or if a few backups fit on a disk that was nearly full
+    before. A refusal would then leave the cluster with no backups, or without their renewal.
+    """
+    count = retained_count(wanted) or DEFAULT_KEEP
+    for host, disk in disks.items():
+        if disk is None:
+            yield unchecked(Check.SCHEDULE_ROOM, host, f"whether {wanted.directory} has room for the backups", "")
+            continue
+        needed_bytes = count * _bytes_per_turn(disk, disks)
+        left_bytes = disk.free_bytes + disk.stored_bytes - needed_bytes
+        if needed_bytes <= disk.stored_bytes or left_bytes >= disk.reserve_bytes:
+            continue
+        backups = f"{pluralize(count, 'backup')} of {format_size(disk.backup_bytes)}"
+        what = (
+            f"{backups} would leave under {FREE_DISK_PERCENT}% free in {wanted.directory}, "
+            f"which has {format_size(disk.free_bytes)} of {format_size(disk.total_bytes)} free"
+        )
+        remedy = "keep fewer, or choose another --folder"
+        was_nearly_full = disk.free_bytes < disk.reserve_bytes
+        if _is_no_growth(installed, wanted) or (count <= DEFAULT_KEEP and was_nearly_full and left_bytes > 0):
+            yield warn(Check.SCHEDULE_ROOM, host, what, remedy)
+        else:
+            remedy += f"; to install it anyway: --override {Check.SCHEDULE_ROOM}"
+            yield block(Check.SCHEDULE_ROOM, host, what, remedy, can_override=True)
+
+
+def suggest_fewer(disks: Mapping[str, BackupDisk | None]) -> NextStep | None:
+    """Return the command with as many backups as fit, unless that would delete some that exist."""
+    counts = []
+    for disk in filter(None, disks.values()):
+        if disk.free_bytes < disk.reserve_bytes:
+            return None
+        counts.append((disk.free_bytes + disk.stored_bytes - disk.reserve_bytes) // _bytes_per_turn(disk, disks))
+    count = min(counts, default=0) * 9 // 10  # the disk and the database keep changing
+    return suggest_retry(keep=str(count)) if count else None
+
+
+def _bytes_per_turn(disk: BackupDisk, disks: Mapping[str, BackupDisk | None]) -> int:
+    """Return the size of one backup of each master that writes to this disk."""
+    if not disk.is_share:
+        return disk.backup_bytes
+    return sum(other.backup_bytes for other in disks.values() if other and other.device == disk.device)
+
+
+def _is_no_growth(installed: ScheduleSettings | None, wanted: ScheduleSettings) -> bool:
+    if installed is None or installed.directory != wanted.directory:
+        return False
+    # Before format 6, the same command without `--keep` has installed its default beside `--keep-days`.
+    if installed.keep == DEFAULT_KEEP and installed.keep_days and wanted.keep is None:
+        installed = replace(installed, keep=None)
+    return (retained_count(wanted) or 0) <= (retained_count(installed) or 0)
