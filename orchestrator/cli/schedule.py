@@ -21,7 +21,12 @@ def schedule(
     ] = None,
     keep: Annotated[
         int | None,
-        typer.Option("--keep", metavar="N", min=1, help="Backups to keep on each master; 28 without --keep-days."),
+        typer.Option(
+            "--keep",
+            metavar="N",
+            min=1,
+            help="Backups to keep on each master; by default 28, or all within --keep-days.",
+        ),
     ] = None,
     keep_days: Annotated[
         str | None,

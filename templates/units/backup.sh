@@ -18,6 +18,7 @@ work='{{ work }}' facts=$folder/.facts.$taker
 remove_temporary_files() { rm -rf "$work" "$folder/.encrypted.$taker" "$facts"; }
 rm -rf "$work" "$folder/.work.$taker"
 {% include "units/retention.sh" %}
+{% include "units/room.sh" %}
 make_room
 mkdir -p "$work/now" || exit 1
 {%- if wal %}

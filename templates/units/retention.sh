@@ -35,19 +35,3 @@ remove_backup() { rm -f "$folder/$1" "$folder/${1%.db*}.json"; } # FILE
 remove_expired_backups() {
     good_backups | backups_to_remove | while read -r old_file; do remove_backup "$old_file"; done
 }
-is_short_of_room() ( # Succeeds if one more backup would leave under {{ free_percent }}% of the disk free.
-    size=$(stat -L -c %s "$folder/$(own_backup_files | head -n 1)") || exit 1
-    sizes=$(df -P -k "$folder" | tail -n 1 | grep -oE '( +[0-9]+){3} +[0-9]+%') || exit 1
-    set -- $sizes # total, used and free KiB
-    [ $(($3 - size / 1024)) -lt $(($1 * {{ free_percent }} / 100)) ]
-)
-deleted_for_room=0
-make_room() { # `days` alone sets no limit to the size. A `keep` does, and the operator has chosen it.
-    if [ -n "$keep" ] || ! is_short_of_room; then return 0; fi
-    for old_file in $(keep={{ default_keep }} days='' && good_backups | backups_to_remove | sort); do
-        is_short_of_room || break
-        remove_backup "$old_file"
-        deleted_for_room=$((deleted_for_room + 1))
-        write_status ".room.$taker" "$deleted_for_room"
-    done
-}

@@ -47,7 +47,7 @@ def test_documented_exit_codes_match_errors() -> None:
 
 FINDING_SOURCES = (
     *("core/checks/", "core/diagnosis/", "core/leaders/", "distros/", "app/"),
-    *("core/plans/undo/rollback.py", "core/runs/api_access.py"),
+    *("core/plans/undo/rollback.py", "core/runs/api_access.py", "core/backups/"),
 )
 SNAPSHOT_READER_CHECKS = {"unhashed"}
 """Checks that the snapshot reader makes itself, without creating a finding."""

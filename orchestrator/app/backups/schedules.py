@@ -182,16 +182,16 @@ async def _check_settings(
         masters = pluralize(len(inventory.masters), "master")
         raise UsageError(f"--on {settings.master_count}: the inventory has {masters}")
     installed = installed_settings(inventory, schedules)
+    disks = await _measure_disks(cluster, facts_by_host, settings)
     losses = []
     if installed:
-        losses = [
-            apply_overrides(loss, choices.overrides) for loss in check_omissions(installed, settings, choices.typed)
-        ]
+        stored_count = max((disk.stored_count for disk in disks.values() if disk), default=0)
+        omissions = check_omissions(installed, settings, choices.typed, stored_count)
+        losses = [apply_overrides(loss, choices.overrides) for loss in omissions]
         if refused := [loss.name for loss in blockers(losses)]:
             keeping = suggest_keeping(inventory.cluster, installed, settings, choices.typed, refused)
             raise RefusedError(refusals.describe_blockers(losses), keeping)
     refuse_unsafe_upload(installed, settings, unencrypted=choices.unencrypted)
-    disks = await _measure_disks(cluster, facts_by_host, settings)
     room = [apply_overrides(finding, choices.overrides) for finding in check_room(installed, settings, disks)]
     if blockers(room):
         raise RefusedError(refusals.describe_blockers(room), suggest_fewer(disks))

@@ -25,8 +25,10 @@ from orchestrator.core.backups.host_files import (
     find_unsafe_paths,
 )
 from orchestrator.core.backups.path_rules import BALANCER_DIRECTORIES, NEVER_SAVED
+from orchestrator.core.backups.schedules import SETTINGS_FILE, schedule_file_paths
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.rebuild.opened_paths import HostNeeds
+from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import (
@@ -74,7 +76,7 @@ async def store_secrets_archive(
     hosts = cluster.inventory.hosts_to_stop
     cluster.reporter.note(f"reading configuration, certificates and keys of {', '.join(host.name for host in hosts)}")
     directories = {
-        host.name: config_paths(cluster.distro, host, facts_by_host[host.name])
+        host.name: _archived_paths(cluster, host, facts_by_host[host.name])
         for host in hosts
         if host.name in facts_by_host
     }
@@ -101,6 +103,12 @@ async def store_secrets_archive(
     return StoredArchive(
         path, file_facts.size_bytes, {host: len(host_files) for host, host_files in files.items()}, failed
     )
+
+
+def _archived_paths(cluster: Cluster, host: Host, facts: HostFacts) -> tuple[str, ...]:
+    """After a rebuild, the schedule's settings give the command that installs it again."""
+    settings = schedule_file_paths(host, cluster.inventory.cluster)[SETTINGS_FILE]
+    return (*config_paths(cluster.distro, host, facts), settings)
 
 
 async def _read_specification(cluster: Cluster, host: str) -> HostFile | None:

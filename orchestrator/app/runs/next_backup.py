@@ -44,6 +44,6 @@ async def look_for_missing_schedule(cluster: Cluster, plan: Plan) -> MissingSche
         return None
     schedules, unread = answer
     if is_rebuild and not unread and installed_settings(cluster.inventory, schedules) is None:
-        # Only the archives of a schedule have its settings, and only since format 6.
+        # An archive has the schedule's settings only since the schedule's format 6.
         return MissingSchedule(tuple(schedules), suggest_command("backup schedule"))
     return find_missing_schedule(cluster.inventory, schedules)

@@ -28,7 +28,8 @@ class MissingSchedule:
 
     @property
     def finding(self) -> Finding:
-        return warn(Check.SCHEDULE_MISSING, "", self.description, "repeat `backup schedule` with all its options")
+        remedy = "repeat `backup schedule` with all its options, or with --remove if the cluster needs none"
+        return warn(Check.SCHEDULE_MISSING, "", self.description, remedy)
 
 
 def installed_settings(inventory: Inventory, schedules: Mapping[str, MasterSchedule]) -> ScheduleSettings | None:

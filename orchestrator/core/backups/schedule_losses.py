@@ -18,28 +18,38 @@ from orchestrator.errors import NextStep, RefusedError, suggest_retry
 _RETENTION = frozenset(("keep", "keep_days"))
 
 
-def check_omissions(installed: ScheduleSettings, wanted: ScheduleSettings, typed: Collection[str]) -> Iterator[Finding]:
-    """``typed`` are the names of the options on the command line, as in a `NextStep`."""
-    if _RETENTION.isdisjoint(typed) and _keeps_more_than_default(installed, wanted):
+def check_omissions(
+    installed: ScheduleSettings, wanted: ScheduleSettings, typed: Collection[str], stored_count: int = 0
+) -> Iterator[Finding]:
+    """Yield a blocker for each loss.
+
+    ``typed`` are the names of the options on the command line, as in a `NextStep`. ``stored_count`` is the largest
+    number of backups that a master has.
+    """
+    if _RETENTION.isdisjoint(typed) and _keeps_more_than_default(installed, wanted, stored_count):
         option = f"--keep {installed.keep}" if installed.keep else f"--keep-days {installed.keep_days}"
         what = f"without the installed {option}, all but the newest {DEFAULT_KEEP} backups would be deleted"
-        yield _loss(Check.SCHEDULE_RETENTION, what)
+        remedy = "to accept that: --override schedule-retention"
+        yield block(Check.SCHEDULE_RETENTION, "", what, remedy, can_override=True)
     if installed.encrypt_to and not wanted.encrypt_to:
-        action = "stored and uploaded" if wanted.upload else "stored"
-        what = f"without the installed --encrypt-to, every Secret would be {action} in plain text"
-        yield _loss(Check.SCHEDULE_ENCRYPTION, what)
+        what = "without the installed --encrypt-to, every Secret would be stored in plain text"
+        remedy = "to accept that: --override schedule-encryption"
+        if wanted.upload:
+            what = "without the installed --encrypt-to, every Secret would be uploaded in plain text"
+            remedy += " --unencrypted"
+        yield block(Check.SCHEDULE_ENCRYPTION, "", what, remedy, can_override=True)
     if installed.upload and not wanted.upload:
-        yield _loss(Check.SCHEDULE_UPLOAD, "without the installed --upload, no backup would be copied off the masters")
+        what = "without the installed --upload, no backup would be copied off the masters"
+        yield block(Check.SCHEDULE_UPLOAD, "", what, "to accept that: --override schedule-upload", can_override=True)
 
 
-def _keeps_more_than_default(installed: ScheduleSettings, wanted: ScheduleSettings) -> bool:
-    """Count both the backups that it has, and those that it would have at a shorter period."""
+def _keeps_more_than_default(installed: ScheduleSettings, wanted: ScheduleSettings, stored_count: int) -> bool:
+    """Count both the backups that it has, and those that it would have at the shorter of both periods."""
+    # An earlier, shorter period may have left more backups than the settings show.
+    if stored_count > DEFAULT_KEEP and installed.keep_days and not installed.keep:
+        return True
     count = retained_count(replace(installed, period_s=min(installed.period_s, wanted.period_s)))
     return count is not None and count > DEFAULT_KEEP
-
-
-def _loss(name: Check, what: str) -> Finding:
-    return block(name, "", what, f"to accept that: --override {name}", can_override=True)
 
 
 def suggest_keeping(
@@ -68,7 +78,7 @@ def suggest_keeping(
     changes = {name: value for name, value in schedule_options(cluster, installed).items() if name not in left_out}
     if is_encrypted:
         changes |= {"verify": None, "unencrypted": None}
-    return suggest_retry(**changes)
+    return suggest_retry().with_options(**changes)
 
 
 def refuse_unsafe_upload(installed: ScheduleSettings | None, wanted: ScheduleSettings, *, unencrypted: bool) -> None:

@@ -21,6 +21,7 @@ class BackupDisk:
     Attributes:
         stored_bytes: The size of the cluster's backups that are there already.
         backup_bytes: The size of one backup, which is that of etcd's database.
+        stored_count: The number of those that are there already.
     """
 
     device: str
@@ -28,6 +29,7 @@ class BackupDisk:
     free_bytes: int
     stored_bytes: int
     backup_bytes: int
+    stored_count: int = 0
 
     @property
     def reserve_bytes(self) -> int:
@@ -45,8 +47,9 @@ def read_disk(output: str, database_bytes: int) -> BackupDisk | None:
     if len(sizes_kib) != 3 or not sizes_kib[0] or not database_bytes:
         return None
     total_kib, _, free_kib = sizes_kib
-    stored_bytes = sum(map(to_int, facts.get("backups", "").split()))
-    return BackupDisk(facts.get("device", "").strip(), total_kib * 1024, free_kib * 1024, stored_bytes, database_bytes)
+    stored = [to_int(size) for size in facts.get("backups", "").split()]
+    device = facts.get("device", "").strip()
+    return BackupDisk(device, total_kib * 1024, free_kib * 1024, sum(stored), database_bytes, len(stored))
 
 
 def retained_count(settings: ScheduleSettings) -> int | None:

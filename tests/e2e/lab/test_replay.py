@@ -38,7 +38,6 @@ def test_archived_segment_bridges_the_time_that_the_members_have_purged(fresh, l
     scheduled = laptop.run(*schedule, "--every", "1d", "--on", "1", "--folder", "/run/lab-backups", "--wal")
     assert scheduled.code == 0, scheduled
     try:
-        fresh.exec(first, ["systemctl", "start", "orchestrator-backup-lab.service"])
         for _ in range(50):  # more than one segment of 64 MB
             fresh.put("/registry/ballast", "x" * 1_400_000)
         fresh.put(KEY, VALUE)

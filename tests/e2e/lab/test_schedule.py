@@ -45,8 +45,9 @@ def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other
     again = laptop.run("backup", "schedule", *arguments, "--confirm", "lab")
     assert (again.code, "nothing to change" in again.out) == (0, True), again
     assert [lab.succeeds(master.name, ["sh", "-c", UNITS]) for master in MASTERS] == [True, True, False]
+    first = {master["name"] for master in status(lab, laptop)}  # The installation has taken these.
     deadline = time.monotonic() + 150
-    while sum(master["good_at_s"] is not None for master in status(lab, laptop)) < 2:
+    while any(master["name"] in first for master in status(lab, laptop)):
         assert time.monotonic() < deadline, status(lab, laptop)
         time.sleep(5)
     nagios = laptop.run("backup", "status", "-i", lab.inventory, "--nagios")
@@ -108,7 +109,7 @@ BACKUP, VERIFY = "orchestrator-backup-lab.service", "orchestrator-verify-lab.ser
 
 @contextmanager
 def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
-    """Schedule daily backups on the first master. The test starts their units itself."""
+    """Schedule daily backups on the first master. The installation takes the first one."""
     command = ("backup", "schedule", "-i", lab.inventory, "--confirm", "lab")
     done = laptop.run(*command, "--every", "1d", "--on", "1", "--folder", FOLDER, *options)
     assert done.code == 0, done
@@ -122,8 +123,6 @@ def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
 def test_scheduled_verification_reports_damaged_backup(fresh: Lab, laptop: Laptop) -> None:
     nagios = ("backup", "status", "-i", fresh.inventory, "--nagios")
     with scheduled(fresh, laptop, "--verify", "7d"):
-        for unit in (BACKUP, VERIFY):
-            fresh.exec(HEAD, ["systemctl", "start", unit])
         assert fresh.exec(HEAD, ["cat", f"{FOLDER}/.verify.last.lab.{HEAD}"]).split()[1:] == ["good"]
         assert laptop.run(*nagios).code == 0
         fresh.exec(HEAD, ["sh", "-c", f"truncate -s -512 {FOLDER}/*.db"])
@@ -141,16 +140,17 @@ def test_encrypted_backup_leaves_no_plaintext_after_power_cut(fresh: Lab, laptop
     wrapper = f'#!/bin/sh\n[ ! -e /run/hold-age ] || exec sleep 600\nexec {age}.real "$@"\n'
     fresh.exec(HEAD, ["sh", "-c", f"cat >{age} && chmod 755 {age}"], wrapper.encode())
     with scheduled(fresh, laptop, "--encrypt-to", run(["age-keygen", "-y", str(key)]).strip()):
+        first = status(fresh, laptop)[0]["name"]
         fresh.exec(HEAD, ["sh", "-c", f"touch /run/hold-age && systemctl start --no-block {BACKUP}"])
         wait(lambda: fresh.succeeds(HEAD, ["pgrep", "-fx", "sleep 600"]), "the encryption")
         assert {path.startswith(truth.STATE) for path in fresh.exec(HEAD, find_plaintext).split()} == {True}
         fresh.exec(HEAD, ["touch", "-d", "2 days ago", "/var/lib/systemd/timers/stamp-orchestrator-backup-lab.timer"])
         fresh.reboot(HEAD)
         fresh.wait_healthy()
-        wait(lambda: status(fresh, laptop)[0]["last"], "the backup that was due")
+        wait(lambda: status(fresh, laptop)[0]["name"] != first, "the backup that was due")
         assert status(fresh, laptop)[0]["last"] == "good"
         assert fresh.exec(HEAD, find_plaintext) == ""
-        (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age"]).split()
+        (path,) = fresh.exec(HEAD, ["find", FOLDER, "-name", "*.age", "!", "-name", f"{first}.*"]).split()
         verified = laptop.run("snapshot", "verify", f"{HEAD}:{path}", "-i", fresh.inventory, "--identity", key)
         assert verified.code == 0, verified
 
@@ -167,11 +167,10 @@ def test_cluster_that_lost_everything_is_restored_from_the_uploads(fresh: Lab, l
         each(uploaders, lambda master: fresh.exec(master.name, ["systemctl", "start", unit]))
 
     command = 'cp --parents "$NAME" "$HOME/store"'
-    done = laptop.run(*schedule, "--every", "1d", "--folder", folder, "--wal", "--upload", command)
-    assert done.code == 0, done
+    done = laptop.run(*schedule, "--every", "1d", "--folder", folder, "--wal", "--upload", command, "--unencrypted")
     try:
-        start("backup")
-        wait(lambda: all(master["upload"]["failure"] for master in status(fresh, laptop)), "uploads without a store")
+        assert done.code == 20, done  # The store does not exist yet.
+        assert all(master["upload"]["failure"] for master in status(fresh, laptop))
         each(uploaders, lambda master: fresh.exec(master.name, ["mkdir", "/root/store"]))
         fresh.put(LATER, "written after the backup")
         expected = truth.value_digests(fresh, LATER)

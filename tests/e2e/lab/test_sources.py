@@ -37,7 +37,8 @@ def test_backup_in_object_store_is_restored_by_another_laptop(scene: Scene, swif
 
 def back_up_and_restore(location: str, scene: Scene) -> None:
     """Back up to the location and restore from it. The first laptop crashes during both."""
-    lab, to_store = scene.lab, ("backup", "-i", scene.inventory, "--to", location, "--keep", "1", "--json")
+    lab = scene.lab
+    to_store = ("backup", "-i", scene.inventory, "--to", location, "--unencrypted", "--keep", "1", "--json")
     scene.laptop.crash_at(f"copying the snapshot to {location}", *to_store)
     backed_up = scene.other.run(*to_store)
     assert backed_up.code == 0, backed_up

@@ -38,6 +38,7 @@ def script(
     keep_days: int | None = None,
     encrypt_to: tuple[str, ...] = (),
     verify_s: int = 0,
+    wal: bool = False,
 ) -> Path:
     """Write the first master's script and units, and return the script. A stub agent copies ``snapshot``."""
     host.program("kublr", f'cp {shlex.quote(str(snapshot))} "$4"')
@@ -49,13 +50,13 @@ def script(
         update={"hosts": tuple(entry.model_copy(update={"paths": paths}) for entry in cluster.hosts)}
     )
     settings = ScheduleSettings(
-        3600, 1, str(host.root / "backups"), keep, keep_days, encrypt_to=encrypt_to, verify_s=verify_s
+        3600, 1, str(host.root / "backups"), keep, keep_days, encrypt_to=encrypt_to, verify_s=verify_s, wal=wal
     )
     texts = render_schedule_files(
         cluster, all_facts or builders.masters(), KUBLR, builders.scripts(), read_templates(), settings
     )["master-1"]
     for name, text in texts.items():
-        kind = "verify" if "verify-" in name else "backup"
+        kind = next((job for job in ("verify", "wal") if f"{job}-" in Path(name).name), "backup")
         (host.root / f"{kind}{Path(name).suffix}").write_text(text)
     return host.root / "backup.sh"
 

@@ -32,6 +32,17 @@ def test_oldest_backups_beyond_28_make_room(host: FakeHost, snapshot: Path, keep
     assert schedule.deleted_for_room == 33 - left
 
 
+@pytest.mark.parametrize(("free_mib", "left"), [(1200, 30), (1080, 28)])
+def test_room_is_made_before_the_archiver_would_stop(host: FakeHost, snapshot: Path, free_mib: int, left: int) -> None:
+    """On a disk of 4 GiB, the archiver leaves more than 15% free."""
+    for hours in range(29, 0, -1):
+        write_backup(host.root / "backups", time.time() - hours * 3600)
+    path = script(host, snapshot, keep=None, keep_days=90, wal=True)
+    path.write_text(f'df() {{ echo "/dev/a {4 << 20} 1 {free_mib << 10} 50% /"; }}\n{path.read_text()}')
+    assert run(host, path) == 0
+    assert len(backups(host)) == left
+
+
 @pytest.mark.every_shell
 def test_disk_is_measured_before_the_directory_exists(host: FakeHost) -> None:
     def measure():

@@ -116,6 +116,7 @@ def masters(host: FakeHost) -> Masters:
 
 def test_edited_upload_command_saves_an_archive_that_the_destination_lacks(masters: Masters) -> None:
     masters.back_up()
+    (masters.folder / ".last.prod-1.master-1").touch()  # The others share the directory, and leave this backup to it.
     assert masters.run("secrets") == masters.run("upload") == 0
     credentials = masters.host.root / "store.conf"
     credentials.write_text("x")
@@ -217,7 +218,8 @@ def test_what_a_later_pod_mounts_is_saved_or_reported(masters: Masters) -> None:
 
     assert masters.run("secrets", "master-3") == 0
     paths = [Path(file.path) for file in masters.open(masters.archives()[0]).files["master-3"]]
-    saved = {str(path.relative_to(other)) for path in paths if not path.is_relative_to(masters.etc)}
+    saved = {str(path.relative_to(other)) for path in paths if path.is_relative_to(other)}
+    assert {path.name for path in paths if not {masters.etc, other} & {path, *path.parents}} == {"schedule-prod-1.json"}
     assert saved == {*texts, "conf/link"} - {"state/rows", "conf/access.log"}
     status = masters.status()
     lacking = {text.split()[0] for text in status.secrets["master-3"].lacks}

@@ -95,7 +95,11 @@ def test_backup_is_moved_only_after_two_equal_wrong_sums(
     (host.root / "reads").write_text("\n".join(reads.split()) + "\n")
     flaky = f"""sha256sum() {{
         read -r kind <{host.root}/reads && sed -i 1d {host.root}/reads
-        case $kind in real) command sha256sum ;; fail) printf '%064d  -\\n' 1; false ;; *) printf '%064d  -\\n' "$kind" ;; esac
+        case $kind in
+        real) command sha256sum ;;
+        fail) printf '%064d  -\\n' 1; false ;;
+        *) printf '%064d  -\\n' "$kind" ;;
+        esac
     }}"""
     path.write_text(f"{flaky}\n{path.read_text()}")
     run(host, path)

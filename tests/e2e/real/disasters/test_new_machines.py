@@ -68,6 +68,7 @@ def test_the_uploaded_copy_rebuilds_the_masters_on_other_machines(scene: Scene, 
         scene = rebuild_elsewhere(scene, laptop, source, tmp_path)
         assert_serves_as_before(scene)
         assert_balances(scene.real)
+        assert recipient in json.loads(laptop.run("check", "-i", scene.real.inventory, "--json").out)["next"]
         assert scene.real.objects("validatingwebhookconfigurations")["/policy"]["webhooks"] == webhooks
         first.wait(lambda: not mentions_of(first, scene.real), "end of the old masters in all objects", within_s=120)
 
@@ -180,7 +181,7 @@ def start_application(real: RealCluster) -> None:
 
 
 def schedule_and_upload(scene: Scene, laptop: Laptop, recipient: str, copy: Path) -> None:
-    """Let the schedule's units run once, and collect what they have uploaded. Only one master takes a backup."""
+    """Install a schedule, and collect what its first jobs have uploaded."""
     scene.record_state()
     machines = scene.real.machines
     names = [host.name for host in scene.real.hosts.masters]
@@ -190,9 +191,6 @@ def schedule_and_upload(scene: Scene, laptop: Laptop, recipient: str, copy: Path
     upload = f'install -D "$FILE" "{OFF_SITE}/$NAME"'
     options = ("--every", "6h", "--keep", "2", "--with-secrets", "--encrypt-to", recipient, "--upload", upload)
     laptop.json("backup", "schedule", *scene.confirmed, *options)
-    for job, hosts in (("secrets", names), ("backup", names[:1]), ("upload", names)):
-        for name in hosts:
-            machines.exec(name, ["systemctl", "start", f"orchestrator-{job}-{machines.name}.service"])
     for name in names:
         run(["docker", "cp", f"{machines.container(name)}:{OFF_SITE}/.", str(copy)])
 
@@ -245,7 +243,7 @@ def replace_last_master(scene: Scene, laptop: Laptop) -> None:
     reinstall(real, master)
     trust_host_key(real, master.name)
     real.machines.write(master.name, edits.ENCRYPTION, keys)  # `join` brings only kubeadm's own files
-    laptop.json("join", master.name, *scene.confirmed)
+    assert "--with-secrets" in laptop.json("join", master.name, *scene.confirmed)["install_schedule"]
     assert_serves_as_before(scene)
 
 

@@ -36,7 +36,6 @@ def test_manual_restore_takes_over_from_a_rollback_without_a_quorum(scene, lapto
 
 def test_scheduled_backup_is_written(scene, laptop):
     laptop.json("backup", "schedule", *scene.confirmed, "--on", "3")
-    scene.real.machines.shell("master-2", f"systemctl start orchestrator-backup-{scene.real.machines.name}")
     (master,) = [
         master
         for master in json.loads(laptop.run("backup", "status", "-i", scene.real.inventory, "--json").out)["masters"]

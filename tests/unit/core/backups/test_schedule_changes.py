@@ -76,6 +76,12 @@ def test_only_an_omission_that_loses_data_is_refused(installed, options, lost):
     assert losses(parse(installed)[0], options) == [f"schedule-{name}" for name in lost.split()]
 
 
+@pytest.mark.parametrize(("stored_count", "is_refused"), [(28, False), (29, True)])
+def test_backups_from_an_earlier_period_count(stored_count, is_refused):
+    installed, _ = parse("--every 1d --keep-days 7")
+    assert any(check_omissions(installed, *parse("--every 1d"), stored_count)) == is_refused
+
+
 def generate_options(choose):
     encrypted = choose(
         ["", "--verify 1d", "--encrypt-to age1a --encrypt-to age1b", "--encrypt-to age1c --with-secrets"]
@@ -183,7 +189,7 @@ def reported(files_by_host):
 def test_every_format_is_migrated_and_renewed_without_a_refusal_or_a_backup(old):
     expected = ScheduleSettings(**old["settings"] | {"encrypt_to": tuple(old["settings"]["encrypt_to"])})
     files = old["files"]["master-1"]
-    assert read_format(files) == old["format"]
+    assert read_format(files) <= old["format"]  # before format 5, a script states only the format that it needs
     installed = installed_settings(INVENTORY, reported(old["files"]))
     assert installed == expected
     assert read_settings(schedule_files(installed)["master-1"]) == expected

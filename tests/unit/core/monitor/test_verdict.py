@@ -155,9 +155,19 @@ CASES = [
     case("other address", "ok", "", "", facts=OTHER_CERTIFICATE),
     case("other address fails", "warning", "outdated", RENEW, replace(ONE, last="failed"), facts=OTHER_CERTIFICATE),
     case("not mounted", "warning", "/nas is not mounted", "mount /nas", replace(ONE, unmounted=("/nas",))),
-    case("replaced", "warning", "not installed on master-2", "--on 2", replace(ONE, files=ON_TWO["master-1"]), bare(2)),
+    case(
+        "replaced",
+        "warning",
+        "not installed on master-2",
+        "--on 2",
+        replace(ONE, files=ON_TWO["master-1"]),
+        bare(2),
+        bare(3),
+    ),
     case("only one, replaced", "unknown", "no master has", RENEW, bare(1), bare(3, schedule_files()["master-3"])),
-    case("replaced, older", "warning", "not installed on master-1", "--on 2", replace(TWO, files=OLDER), bare(1)),
+    case(
+        "replaced, older", "warning", "not installed on master-1", "--on 2", replace(TWO, files=OLDER), bare(1), bare(3)
+    ),
     case("short of room", "warning", "deleted 3 backups", "", replace(ONE, deleted_for_room=3)),
     case("alarm cleared", "critical", "alarm CORRUPT", BACK_UP, backups=[backup(alarms=("CORRUPT",))]),
     case(
