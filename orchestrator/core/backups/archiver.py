@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
 from orchestrator.core.backups.recoverable import Listings, missing_keys, own_backups
 from orchestrator.core.backups.wal_archive import (
     ARCHIVE_PERIOD_S,
@@ -90,13 +91,22 @@ def read_archiver(text: str, cluster: str | None = None) -> Archiver | None:
     return None
 
 
+def _has_blocking_alarm(backup: StoredBackup) -> bool:
+    """A restore clears only NOSPACE, and only without authentication; see `check_snapshot_alarms`."""
+    metadata = backup.metadata
+    if not isinstance(metadata, ScheduledBackupMetadata) or not metadata.alarms:
+        return False
+    return metadata.auth_enabled or "CORRUPT" in metadata.alarms
+
+
 def evaluate_archive(archiver: Archiver, host: str, listings: Listings, facts: Mapping[str, HostFacts]) -> WalStatus:
     """Return the status of a master's archive. No window begins with a backup that a restore might refuse."""
     values = archiver.values
     latest_s = to_int(values.get("clock", "")) + MAX_CLOCK_AHEAD_S
     past = (backup for backup in own_backups(listings, host) if backup.taken_at_s <= latest_s)
     readable = (backup for backup in past if not missing_keys(backup, facts.values()))
-    windows, gaps = merge_coverages(wal_coverages(readable, archiver.archive).values())
+    restorable = (backup for backup in readable if not _has_blocking_alarm(backup))
+    windows, gaps = merge_coverages(wal_coverages(restorable, archiver.archive).values())
     last, good_at_s = printable(values.get("last", "").partition(" ")[2][:300]), to_int(values.get("good", ""), None)
     idle_s = to_int(values.get("clock", "")) - max(good_at_s or 0, to_int(values.get("installed", "")))
     failure = ""

@@ -233,6 +233,44 @@ async def a_backup_rots(site, host):
     yield "warning"
 
 
+async def one_read_of_the_share_fails(site, host):
+    await site.start(host, "backup")
+    fails_once = '[ ! -e /root/slow ] || { rm /root/slow; exit 1; }; exec /usr/bin/sha256sum "$@"'
+    await site.cluster.run(host, "touch /root/slow")
+    with site.program(host, "sha256sum", fails_once):
+        await site.start(host, "verify")
+    await site.cluster.run(host, "test ! -e /root/slow")
+    yield "ok"
+
+
+async def someone_deletes_all_backups(site, host):
+    await site.on(site.scheduled, f"rm -f {site.folder}/demo-*")
+    yield "critical"
+    for each in site.scheduled * 3:
+        await site.start(each, "backup", "upload")
+
+
+async def the_operator_writes_a_careless_upload(site, host):
+    for options in ("'echo put $NAME | sftp vault' --unencrypted", "'cp $NAME /mnt'"):
+        site.run(f"orchestrator backup schedule -i demo.yml --keep 3 --upload {options}", exit_code=3)
+    yield "ok"
+
+
+async def the_disk_fills_up(site, host):
+    site.schedule(retention="--keep-days 90")
+    await site.start(host, "backup")
+    older = 'demo-$(date -u -d "-$minutes minutes" +%Y%m%dt%H%M%Sz)'
+    copy = f"name={older}; cp ${{newest}}db $name.db; sed 's/\"wal_series.*wal\", //' ${{newest}}json >$name.json"
+    await _in_folder(site, host, f"for minutes in $(seq 100 130); do {copy}; done")
+    with site.program(host, "df", "echo /dev/full 100000000 90000000 10000000 90% /"):
+        await site.start(host, "backup")
+    yield "warning", "repair"
+    await site.start(host, "backup")
+    yield "ok"
+    site.schedule()
+    await site.start(host, "backup")
+
+
 async def the_directory_is_opened_to_everyone(site, host):
     await site.start(host, "backup", "upload")
     await site.cluster.run(host, f"chmod 777 {site.folder}")

@@ -8,12 +8,13 @@ import re
 import subprocess
 import time
 import uuid
+from contextlib import contextmanager
 
 from harness.kubernetes_objects import object_bytes
 from tests.e2e.manual_restores.layouts import as_kubeadm, speed_up_standins
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
-from tools.demo.hosts import NamespaceSite, host_path
+from tools.demo.hosts import BIN_DIRECTORY, NamespaceSite, host_path
 
 MANIFESTS = "/etc/kubernetes/manifests"
 ENCRYPTION = "/etc/kubernetes/pki/encryption.yaml"
@@ -73,14 +74,23 @@ class Site:
         )
         self.rewrite_secrets()
 
-    def schedule(self, *, wal=True, exit_code=0):
-        options = f"--every 1d --keep 3 --verify 7d --folder {self.folder} --upload '{self.upload}' --unencrypted"
+    def schedule(self, *, wal=True, retention="--keep 3", exit_code=0):
+        options = f"--every 1d {retention} --verify 7d --folder {self.folder} --upload '{self.upload}' --unencrypted"
         if wal:
             options += " --wal"
         return json.loads(self.run(f"orchestrator backup schedule -i demo.yml {options} --json", exit_code=exit_code))
 
     def path(self, host, path):
         return host_path(self.site, host, path)
+
+    @contextmanager
+    def program(self, host, name, script):
+        """Replace one of the host's programs."""
+        path = self.path(host, f"{BIN_DIRECTORY}/{name}")
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+        yield
+        path.unlink()
 
     def edit(self, host, component, old, new):
         manifest = self.path(host, f"{MANIFESTS}/{component}.yaml")

@@ -116,15 +116,13 @@ def masters(host: FakeHost) -> Masters:
 
 def test_edited_upload_command_saves_an_archive_that_the_destination_lacks(masters: Masters) -> None:
     masters.back_up()
-    (masters.folder / ".last.prod-1.master-1").touch()  # The others share the directory, and leave this backup to it.
     assert masters.run("secrets") == masters.run("upload") == 0
     credentials = masters.host.root / "store.conf"
     credentials.write_text("x")
     masters.install(f"; : --config {credentials}")
-    masters.host.program("cp", f'[ ! -e "$2/${{1##*/}}" ] && exec {shutil.which("cp")} "$@"')
+    only_new_archives = 'case $1 in *.tar.age) [ ! -e "$2/${1##*/}" ] || exit 1 ;; esac'
+    masters.host.program("cp", f'{only_new_archives}; exec {shutil.which("cp")} "$@"')
     assert masters.run("secrets") == 0
-    for path in masters.store.glob("*z.[dj]*"):
-        path.unlink()  # as if the installation had taken a backup
     assert masters.run("upload") == 0
     assert masters.status().is_possible
     assert str(credentials) not in [file.path for file in masters.open(f"{masters.store}/").files["master-1"]]
