@@ -57,7 +57,7 @@ async def _run_on_host(cluster: Cluster, host: str, jobs: Sequence[str], directo
             script = _upload_script(unit, directory, f"{name}.{host}", names)
         cluster.reporter.note(f"{_ACTIVITIES[job]} on {host}")
         output = await cluster.query(host, script)
-        schedules, unread = await query_schedules(cluster)
+        schedules, unread = await query_schedules(cluster, [host])
         if output.failure or host not in schedules:
             what = f"its outcome is unknown: {unread.get(host) or output.reason}"
             return [*results, JobResult(host=host, job=job, is_good=False, what=what)]

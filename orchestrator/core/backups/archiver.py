@@ -92,7 +92,7 @@ def read_archiver(text: str, cluster: str | None = None) -> Archiver | None:
 
 
 def _has_blocking_alarm(backup: StoredBackup) -> bool:
-    """A restore clears only NOSPACE, and only without authentication; see `check_snapshot_alarms`."""
+    """Return whether `check_snapshot_alarms` blocks it. A restore clears only NOSPACE, and not with authentication."""
     metadata = backup.metadata
     if not isinstance(metadata, ScheduledBackupMetadata) or not metadata.alarms:
         return False

@@ -58,6 +58,9 @@ class Site:
         await self.cluster.wait_healthy(self.masters)
         self.create_kubernetes()
         self.run(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml")
+        inventory = self.cluster.laptop / "demo.yml"
+        for host in self.masters:  # `init` names a host after its member, unless its Node has registered already.
+            inventory.write_text(inventory.read_text().replace(f" {host.name}: ", f" {host.member}: "))
         (self.cluster.laptop / "fleet.yml").write_text("format: 1\nclusters: [{inventories: [demo.yml]}]\n")
         jobs = [(job["host"], job["job"]) for job in self.schedule()["jobs"]]
         assert jobs == [(host.member, job) for host in self.scheduled for job in ("backup", "verify", "wal", "upload")]

@@ -111,6 +111,14 @@ def test_window_begins_after_a_key_rotation():
     assert [window.from_s for window in status_of(*bases, *live(FIRST, 0, 1, 2), facts=facts).windows] == [2 * HOUR]
 
 
+@pytest.mark.parametrize(
+    ("alarm", "auth_enabled", "hours"), [("CORRUPT", False, 1), ("NOSPACE", True, 1), ("NOSPACE", False, 0)]
+)
+def test_window_begins_after_a_blocking_alarm(alarm, auth_enabled, hours):
+    bases = (base(FIRST, 0, alarms=(alarm,), auth_enabled=auth_enabled), base(FIRST, 1))
+    assert [window.from_s for window in status_of(*bases, *live(FIRST, 0, 1)).windows] == [hours * HOUR]
+
+
 def test_unused_directory_counts_only_while_etcd_runs():
     parts = (base(FIRST, 0), *live(FIRST, 0), "unused /old/wal")
     assert status_of(*parts).has_live_window
