@@ -9,12 +9,12 @@ has_replaced() { # NEWER_ORIGIN OLDER_ORIGIN. An etcd that has started on an emp
 exceeds_keep() ( # ORIGIN NEWER_ORIGIN...
     origin=$1
     shift
-    if [ -z "$keep" ] || [ "$#" -lt "$keep" ]; then exit 1; fi
     successors=0
     for newer; do
         has_replaced "$newer" "$origin" || successors=$((successors + 1))
+        if [ "$successors" -ge "$keep" ]; then exit 0; fi
     done
-    [ "$successors" -ge "$keep" ]
+    exit 1
 )
 is_expired() { # TIME
     [ -n "$days" ] && [ $((began - $1)) -gt $((days * 86400)) ]
@@ -26,8 +26,12 @@ backups_to_remove() ( # Reads the output of good_backups, and prints file names.
         if has_replaced "$newest_origin" "$origin"; then continue; fi
         # If the clock jumps a year ahead, every backup looks old. So those before a gap of 100 days never expire.
         if [ $((newer_taken - taken)) -gt $((100 * 86400)) ]; then days=; fi
-        if exceeds_keep "$origin" "$@" || is_expired "$taken"; then echo "$file"; fi
-        set -- "$@" "$origin"
+        if is_expired "$taken"; then
+            echo "$file"
+        elif [ -n "$keep" ] && [ "$#" -ge "$keep" ] && exceeds_keep "$origin" "$@"; then
+            echo "$file"
+        fi
+        if [ -n "$keep" ]; then set -- "$@" "$origin"; fi
         newer_taken=$taken
     done
 )

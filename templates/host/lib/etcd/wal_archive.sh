@@ -64,12 +64,28 @@ find_holes() (
 
 recorded_bases() ( # FOLDER: prints each good backup's name and series, and the segment that was open before its snapshot.
     cd "$1" || exit 1
-    grep -sHo '"wal_series":"[0-9a-z-]*", "wal_segment":"[0-9a-f-]*\.wal"' -- *.json |
-        while IFS='"' read -r file _ _ series _ _ _ segment; do
-            name=${file%.json:}
-            size=$(stat -L -c %s -- "$name.db" 2>/dev/null || stat -L -c %s -- "$name.db.age" 2>/dev/null) || continue
-            if grep -qs -- "\"size_bytes\":$size,.*}\$" "$name.json"; then echo "$name $series $segment"; fi
-        done
+    # There may be thousands, so no file gets a process of its own.
+    for metadata in *.json; do
+        [ -f "$metadata" ] || continue
+        backup=${metadata%.json}.db
+        [ -e "$backup" ] || backup=$backup.age
+        printf '%s\0' "$backup"
+    done | xargs -0 -r stat -L -c '%s %n' -- 2>/dev/null | awk '
+        {
+            name = substr($0, length($1) + 2)
+            sub(/\.db(\.age)?$/, "", name)
+            metadata = name ".json"
+            base = ""
+            is_good = 0
+            while ((getline line <metadata) > 0) {
+                if (match(line, /"wal_series":"[0-9a-z-]*", "wal_segment":"[0-9a-f-]*\.wal"/)) base = substr(line, RSTART, RLENGTH)
+                if (index(line, "\"size_bytes\":" $1 ",") && line ~ /[}]$/) is_good = 1
+            }
+            close(metadata)
+            if (base == "" || !is_good) next
+            split(base, quoted, "\"")
+            print name, quoted[4], quoted[8]
+        }'
 )
 
 list_archive() ( # FOLDER: prints the archived segments, where each series ends, and the live segments that continue one.
