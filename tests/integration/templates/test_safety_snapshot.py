@@ -64,7 +64,7 @@ def test_etcdctl_is_used_if_gateway_is_disabled(host: FakeHost, tmp_path: Path) 
 
 # --- Over TLS -------------------------------------------------------------------------------------------
 
-NEEDED = "base64 cat chmod cut env grep head kill mv od openssl printf rm sh sha256sum stat sync tail timeout tr wc"
+NEEDED = "awk base64 cat chmod cut env grep head kill mv od openssl printf rm sh sha256sum stat sync tail timeout tr wc"
 
 
 @contextlib.contextmanager

@@ -9,6 +9,13 @@ decode_lines() { # Decodes base64 in which each line has its own padding.
         awk '{ print | "base64 -d" } /=$/ { close("base64 -d") }'
     fi
 }
+# print_blobs: prints the value of each "blob" on a line. It splits at quotes, because no newline separates the messages
+# before etcd 3.4. `grep -o` would take three times the CPU of everything else.
+print_blobs() {
+    awk -v RS='"' '
+        key == "blob" && separator == ":" { print }
+        { key = separator; separator = substr($0, 1, 5) }'
+}
 # stream_snapshot: prints a snapshot of the member, which etcd's gateway sends as messages with base64 (etcd 3.5,
 # api/etcdserverpb/gw, rpc.pb.gw.go). Fails if the gateway sends none. The caller must check the sha256 at its end.
 stream_snapshot() {
@@ -20,9 +27,8 @@ stream_snapshot() {
 }
 stream_from() ( # PREFIX CERT KEY
     fetch_s=1500
-    # Before etcd 3.4, no newline separates the messages, so grep would hold all of them in memory.
     fetch POST "$client_url/$1/maintenance/snapshot" "$client_address" "$client_ca" "$2" "$3" '{}' 2>/dev/null |
-        tr '}' '\n' | grep -o '"blob":"[^"]*"' | cut -d '"' -f 4 | {
+        print_blobs | {
         read -r first_line || exit 1
         { echo "$first_line" && cat; } | decode_lines
         exit 0 # Even after an error, no second snapshot may follow this one.

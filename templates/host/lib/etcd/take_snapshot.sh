@@ -1,6 +1,7 @@
 # Saves a snapshot as RUN/safety.db. Uses AGENT, the vendor's binary, if it is given.
 {% include "host/lib/etcd/stream_snapshot.sh" %}
 {% include "host/lib/data/has_room.sh" %}
+{% include "host/lib/data/sha256.sh" %}
 umask 077
 safety=$STATE/$RUN/safety.db
 if [ -e "$safety" ]; then exit 0; fi
@@ -27,9 +28,9 @@ else
 fi
 # etcd ends a snapshot with the sha256 of all that precedes it (etcd 3.5, api/v3rpc/maintenance.go).
 size=$(stat -c %s "$safety.part")
-sum=$(head -c $((size - 32)) "$safety.part" | sha256sum)
+sum=$(head -c $((size - 32)) "$safety.part" | sha256)
 trailer=$(tail -c 32 "$safety.part" | od -An -v -tx1 | tr -d ' \n')
-if [ "${sum%% *}" != "$trailer" ]; then
+if [ "$sum" != "$trailer" ]; then
     echo "the safety snapshot is damaged: its sha256 trailer does not match"
     exit 1
 fi
