@@ -188,8 +188,8 @@ async def _check_settings(
         stored_count = max((disk.stored_count for disk in disks.values() if disk), default=0)
         omissions = check_omissions(installed, settings, choices.typed, stored_count)
         losses = [apply_overrides(loss, choices.overrides) for loss in omissions]
-        if refused := [loss.name for loss in blockers(losses)]:
-            keeping = suggest_keeping(inventory.cluster, installed, settings, choices.typed, refused)
+        if blockers(losses):
+            keeping = suggest_keeping(inventory.cluster, installed, settings, choices.typed, choices.overrides)
             raise RefusedError(refusals.describe_blockers(losses), keeping)
     refuse_unsafe_upload(installed, settings, unencrypted=choices.unencrypted)
     room = [apply_overrides(finding, choices.overrides) for finding in check_room(installed, settings, disks)]

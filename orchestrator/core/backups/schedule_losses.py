@@ -57,22 +57,23 @@ def suggest_keeping(
     installed: ScheduleSettings,
     wanted: ScheduleSettings,
     typed: Collection[str],
-    refused: Collection[str],
+    overrides: Collection[str],
 ) -> NextStep:
     """Return the typed command with the installed options that it lacks, as far as they can be combined.
 
-    ``refused`` are the names of the blockers. A loss that the operator has overridden is not undone.
+    A loss that the operator has accepted with one of the ``overrides`` is not undone.
     """
     left_out = set(typed)
-    if not _RETENTION.isdisjoint(typed) or Check.SCHEDULE_RETENTION not in refused:
+    if not _RETENTION.isdisjoint(typed) or Check.SCHEDULE_RETENTION in overrides:
         left_out |= _RETENTION
-    if Check.SCHEDULE_UPLOAD not in refused:
+    if wanted.upload or Check.SCHEDULE_UPLOAD in overrides:
         left_out |= {"upload", "unencrypted"}
-    if Check.SCHEDULE_ENCRYPTION not in refused:
+    keeps_keys = bool(installed.encrypt_to) and Check.SCHEDULE_ENCRYPTION not in overrides
+    if not keeps_keys:
         left_out.add("encrypt_to")
     if wanted.upload and "NAME" not in command_variables(wanted.upload):
         left_out.add("wal")
-    is_encrypted = bool(wanted.encrypt_to) or Check.SCHEDULE_ENCRYPTION in refused
+    is_encrypted = bool(wanted.encrypt_to) or keeps_keys
     if not is_encrypted:
         left_out.add("with_secrets")
     changes = {name: value for name, value in schedule_options(cluster, installed).items() if name not in left_out}

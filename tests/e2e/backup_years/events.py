@@ -156,7 +156,8 @@ async def a_master_is_replaced(site, host):
     await site.cluster.run(host, "cd /var/lib/orchestrator && rm *-demo.sh *-demo.json")
     checked = json.loads(site.run("orchestrator check -i demo.yml --json"))
     assert "schedule-missing" in [finding["name"] for finding in checked["findings"]]
-    assert site.upload in shlex.split(checked["next"])
+    (command,) = checked["choices"].values()  # `next` is about the controllers, which the stand-ins lack.
+    assert site.upload in shlex.split(command)
     yield "warning"
 
 
@@ -245,9 +246,11 @@ async def one_read_of_the_share_fails(site, host):
 
 async def someone_deletes_all_backups(site, host):
     await site.on(site.scheduled, f"rm -f {site.folder}/demo-*")
-    yield "critical"
+    site.run("orchestrator backup status -i demo.yml --prometheus demo.prom", exit_code=3)
+    assert 'etcd_backup_status{cluster="demo"} 2' in (site.cluster.laptop / "demo.prom").read_text()
     for each in site.scheduled * 3:
         await site.start(each, "backup", "upload")
+    yield "ok"
 
 
 async def the_operator_writes_a_careless_upload(site, host):

@@ -100,11 +100,11 @@ def test_the_command_of_a_refusal_is_accepted_and_keeps_what_was_typed():
         before, options = generate_options(choose), generate_options(choose)
         installed, _ = parse(before)
         assert not losses(installed, before)
-        if not (refused := losses(installed, options)):
+        if not losses(installed, options):
             continue
         refusals += 1
         wanted, typed = parse(options)
-        step = suggest_keeping("prod-1", installed, wanted, typed, refused)
+        step = suggest_keeping("prod-1", installed, wanted, typed, ())
         suggested = render_after(f"backup schedule -i c.yml {options}")(step).partition("c.yml")[2]
         kept, names = parse(suggested)
         assert not losses(installed, suggested), suggested
@@ -113,7 +113,15 @@ def test_the_command_of_a_refusal_is_accepted_and_keeps_what_was_typed():
         assert kept.encrypt_to or not kept.with_secrets
         assert typed - {"verify", "unencrypted"} <= names
         assert kept.upload == (wanted.upload or installed.upload)
+        retention = wanted if {"keep", "keep_days"} & typed else installed
+        assert (kept.keep, kept.keep_days) == (retention.keep, retention.keep_days)
     assert refusals > 20
+
+
+def test_accepted_loss_is_not_undone():
+    installed, _ = parse(f"--keep 100 --encrypt-to age1a {UPLOAD}")
+    step = suggest_keeping("prod-1", installed, *parse(""), ["schedule-retention", "schedule-upload"])
+    assert render_after("backup schedule -i c.yml")(step).endswith("c.yml --every 6h --on 2 --encrypt-to age1a")
 
 
 @pytest.mark.parametrize("installed", [None, "", "--upload 'other $NAME'", f"--encrypt-to age1a {UPLOAD}"])
