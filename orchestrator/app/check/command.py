@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.app.check.schedule import advise_on_schedule
 from orchestrator.app.diagnosis.gather import (
     ListStore,
     examine_and_compare,
@@ -113,6 +114,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
             session.reporter.note(f"no evidence was gathered: {evidence.reason}")
         else:
             diagnosis = replace(diagnosis, evidence=evidence)
+    diagnosis, schedule_findings = await advise_on_schedule(cluster, observations, diagnosis)
+    findings += schedule_findings
     return CheckResult(
         (*cause_findings(diagnosis.state), *sort_findings(findings)),
         (*observation.facts_by_host, *observation.unreachable),

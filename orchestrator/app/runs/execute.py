@@ -27,7 +27,7 @@ from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.history import lookup_run
 from orchestrator.app.runs.leaders import halt_on_changed_leaders, refuse_changed_leaders
-from orchestrator.app.runs.next_backup import suggest_backup
+from orchestrator.app.runs.next_backup import look_for_missing_schedule, suggest_backup
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
@@ -146,6 +146,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
         completed = await _with_applications(cluster, completed, attempt.options, disks)
         completed = replace(completed, next_backup=await suggest_backup(cluster, plan))
+        completed = replace(completed, missing_schedule=await look_for_missing_schedule(cluster, plan))
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
         raise

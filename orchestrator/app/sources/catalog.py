@@ -422,12 +422,14 @@ def _warn(reporter: Reporter | None, text: str | None) -> None:
             print_warning(stderr_console(), text)
 
 
-async def query_schedules(cluster: Cluster) -> Schedules:
-    """Query every host of the control plane for its schedule and backups.
+async def query_schedules(cluster: Cluster, names: Sequence[str] | None = None) -> Schedules:
+    """Query the named hosts, or every host of the control plane, for their schedule and backups.
 
     Return two mappings by master: the schedules that were read, and the reasons why the others could not be read.
     """
     masters = [host for host in cluster.inventory.hosts_to_stop if host.name in cluster.connections.hosts]
+    if names is not None:
+        masters = [host for host in masters if host.name in names]
     files = {host.name: tuple(schedule_file_paths(host, cluster.inventory.cluster).values()) for host in masters}
     scripts = {name: query_script("observe/timer.sh", {"files": paths}) for name, paths in files.items()}
     outputs = await asyncio.gather(*(cluster.query(host, script) for host, script in scripts.items()))

@@ -106,6 +106,8 @@ class ScheduledBackupMetadata(_CommonMetadata):
     kube_system_uid: str = ""
     wal_series: str = ""
     wal_segment: str = ""
+    alarms: tuple[str, ...] = ()
+    auth_enabled: bool = False
 
     @property
     def file(self) -> FileFingerprint:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from orchestrator.core.backups.catalog import ScheduledBackupMetadata
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcdctl import ROOT_USER, etcdctl_advice
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, member_key
@@ -101,7 +102,9 @@ def check_snapshot_nodes(snapshot: SnapshotFacts, hosts: Iterable[tuple[Host, Ho
         yield warn(Check.OTHER_NODES, "", what, remedy)
 
 
-def check_snapshot_alarms(snapshot: SnapshotFacts, masters: Sequence[HostFacts]) -> Iterator[Finding]:
+def check_snapshot_alarms(
+    snapshot: SnapshotFacts | ScheduledBackupMetadata, masters: Sequence[HostFacts]
+) -> Iterator[Finding]:
     """Report the alarms that are stored in the snapshot.
 
     CORRUPT is a blocker. NOSPACE is only a warning, because the restore clears it. With etcd's authentication enabled,

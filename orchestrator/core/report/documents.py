@@ -6,6 +6,7 @@ from typing import Literal
 
 from pydantic import Field
 
+from orchestrator.core.backups.first_jobs import JobResult
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.applications import Effect
 from orchestrator.core.model.component import StillDown
@@ -118,6 +119,8 @@ class ResultDocument(Document):
         to_check: The plan's effects to review after the run, such as a Job that it has interrupted.
         held_back: The commands that release what `--protect` has held back.
         next_backup: The command that takes a backup, if the WAL archive needs one to begin its next window.
+        install_schedule: The command that installs the backup schedule, if a joined or rebuilt master lacks it.
+        jobs: After `backup schedule`, the jobs that it has run once.
     """
 
     kind: Literal["result"] = "result"
@@ -152,4 +155,6 @@ class ResultDocument(Document):
     to_check: tuple[Effect, ...] = ()
     held_back: tuple[SuggestedCommand, ...] = ()
     next_backup: str = ""
+    install_schedule: str = ""
+    jobs: tuple[JobResult, ...] = ()
     down: StillDown = Field(default_factory=dict)

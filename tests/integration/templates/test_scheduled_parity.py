@@ -40,7 +40,8 @@ def apply_retention(host: FakeHost, folder: Path, keep: int | None, days: int | 
     """Run the timer's retention, compare it with the laptop's, and return the backups that are left."""
     names = backups_to_remove(list_local_backups(folder, "prod-1"), max_count=keep, max_age_days=days, now_s=NOW_S)
     expected = {path for path in folder.iterdir() if path.name.partition(".")[0] not in names}
-    shell(host, "units/retention.sh", folder=folder, cluster="prod-1", began=NOW_S, keep=keep, days=days)
+    values = {"folder": folder, "cluster": "prod-1", "began": NOW_S, "keep": keep, "days": days}
+    shell(host, "units/retention.sh", "remove_expired_backups", **values)
     assert set(folder.iterdir()) == expected, (keep, days)
     return set(folder.glob("*.db*"))
 

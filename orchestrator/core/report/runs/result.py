@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import archive_directory
+from orchestrator.core.backups.cluster_schedule import MissingSchedule
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import first_release_step, leader_commands
@@ -79,6 +80,7 @@ class CompletedRun(Summary, Suggesting):
         static_pods: After a rebuild, which static pods do not run, as a sentence for each such host.
         command_files: The path of the file that holds each long command. The screen shows it instead of the command.
         next_backup: Takes the backup with which the WAL archive's next window begins.
+        missing_schedule: The new masters that lack the backup schedule.
     """
 
     plan: Plan
@@ -93,6 +95,7 @@ class CompletedRun(Summary, Suggesting):
     static_pods: Mapping[str, str] = field(default_factory=dict)
     command_files: Mapping[str, str] = field(default_factory=dict)
     next_backup: NextStep | None = None
+    missing_schedule: MissingSchedule | None = None
 
     @property
     def late_masters(self) -> tuple[str, ...]:
@@ -128,6 +131,8 @@ class CompletedRun(Summary, Suggesting):
         if self.next_backup:
             lines += (("WAL archive", "no moment from here on can be recovered until the next backup; to take one:"),)
             lines += (("", ShellLine(self.render(self.next_backup))),)
+        if missing := self.missing_schedule:
+            lines += (("backups", f"{missing.description}; to install it:"), ("", ShellLine(self.render(missing.step))))
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
             return lines
         command = self.render(next_command(self.plan, self.result, self.served, self.health))
@@ -244,6 +249,7 @@ class CompletedRun(Summary, Suggesting):
             applications=self.health,
             to_check=effects_to_check(plan, self.served),
             next_backup=self.render(self.next_backup) if self.next_backup else "",
+            install_schedule=self.render(self.missing_schedule.step) if self.missing_schedule else "",
             held_back=tuple(
                 SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan, self.health)
             ),
@@ -409,7 +415,7 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     if plan.kind is PlanKind.SCHEDULE and not sets_timers(plan):
         return _describe_removal(plan)
     if plan.kind is PlanKind.SCHEDULE:
-        return "written: the masters' schedules are as shown; this command did not take a backup"
+        return "written: the masters' schedules are as shown"
     if plan.kind is PlanKind.PUT_BACK:
         return "written: all files match the archive; no service was started"
     if plan.kind is PlanKind.JOIN:
