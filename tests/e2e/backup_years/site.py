@@ -8,12 +8,13 @@ import re
 import subprocess
 import time
 import uuid
+from contextlib import contextmanager
 
 from harness.kubernetes_objects import object_bytes
 from tests.e2e.manual_restores.layouts import as_kubeadm, speed_up_standins
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
-from tools.demo.hosts import NamespaceSite, host_path
+from tools.demo.hosts import BIN_DIRECTORY, NamespaceSite, host_path
 
 MANIFESTS = "/etc/kubernetes/manifests"
 ENCRYPTION = "/etc/kubernetes/pki/encryption.yaml"
@@ -57,8 +58,12 @@ class Site:
         await self.cluster.wait_healthy(self.masters)
         self.create_kubernetes()
         self.run(f"orchestrator init root@{self.masters[0].address} --name demo -o demo.yml")
+        inventory = self.cluster.laptop / "demo.yml"
+        for host in self.masters:  # `init` names a host after its member, unless its Node has registered already.
+            inventory.write_text(inventory.read_text().replace(f" {host.name}: ", f" {host.member}: "))
         (self.cluster.laptop / "fleet.yml").write_text("format: 1\nclusters: [{inventories: [demo.yml]}]\n")
-        self.schedule()
+        jobs = [(job["host"], job["job"]) for job in self.schedule()["jobs"]]
+        assert jobs == [(host.member, job) for host in self.scheduled for job in ("backup", "verify", "wal", "upload")]
 
     def _silence_timers(self, host):
         """The events start the jobs. A job that ran in the middle of an event would change its verdict."""
@@ -72,12 +77,23 @@ class Site:
         )
         self.rewrite_secrets()
 
-    def schedule(self):
-        options = f"--every 1d --keep 3 --wal --verify 7d --folder {self.folder} --upload '{self.upload}'"
-        self.run(f"orchestrator backup schedule -i demo.yml {options}")
+    def schedule(self, *, wal=True, retention="--keep 3", exit_code=0):
+        options = f"--every 1d {retention} --verify 7d --folder {self.folder} --upload '{self.upload}' --unencrypted"
+        if wal:
+            options += " --wal"
+        return json.loads(self.run(f"orchestrator backup schedule -i demo.yml {options} --json", exit_code=exit_code))
 
     def path(self, host, path):
         return host_path(self.site, host, path)
+
+    @contextmanager
+    def program(self, host, name, script):
+        """Replace one of the host's programs."""
+        path = self.path(host, f"{BIN_DIRECTORY}/{name}")
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+        yield
+        path.unlink()
 
     def edit(self, host, component, old, new):
         manifest = self.path(host, f"{MANIFESTS}/{component}.yaml")
@@ -112,7 +128,7 @@ class Site:
         await self.on(hosts, f"mv /root/etcd.yaml {MANIFESTS}")
         await self.cluster.wait_healthy(self.masters)
 
-    def run(self, command, *, may_fail=False):
+    def run(self, command, *, exit_code=0):
         """Run a command on the laptop, and confirm what it asks."""
         command = re.sub(r"(orchestrator (backup schedule|restore) -i demo.yml)", r"\1 --confirm demo", command)
         began_s = time.monotonic()
@@ -126,5 +142,5 @@ class Site:
             check=False,
         )
         print(f"  $ {command}  # exit {ended.returncode}, {time.monotonic() - began_s:.1f} s", flush=True)
-        assert ended.returncode == 0 or may_fail, (ended.stdout + ended.stderr)[-2500:]
+        assert ended.returncode == exit_code, (ended.stdout + ended.stderr)[-2500:]
         return ended.stdout

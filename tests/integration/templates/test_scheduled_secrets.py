@@ -53,14 +53,14 @@ class Masters:
         (self.etc / "api.yaml").write_text(f"- --encryption-provider-config={self.etc}/keys.yaml\n")
         host.program("age", AGE)
         host.program("systemctl", '[ "$1" = is-active ]')
-        self._install()
+        self.install()
 
-    def _install(self) -> None:
+    def install(self, suffix: str = "") -> None:
         hosts = []
         facts = builders.masters()
         for master in self.cluster.inventory.masters:
             home = self.host.root / master.name
-            home.mkdir()
+            home.mkdir(exist_ok=True)
             hosts.append(
                 master.model_copy(
                     update={"paths": Paths(state=str(home), units=str(home), manifests=f"{self.etc}/manifests")}
@@ -71,7 +71,7 @@ class Masters:
             api = type(own.api)(client_ca=f"{self.etc}/ca.crt", encryption=f"{self.etc}/keys.yaml")
             facts[master.name] = replace(builders.altered(own, config=config), api=api, pods=())
         inventory = self.cluster.inventory.model_copy(update={"hosts": tuple(hosts)})
-        upload = f'cp "$FILE" {self.store}'
+        upload = f'cp "$FILE" {self.store}{suffix}'
         settings = ScheduleSettings(
             3600, 1, str(self.folder), encrypt_to=(self.recipient,), upload=upload, with_secrets=True
         )
@@ -114,6 +114,20 @@ def masters(host: FakeHost) -> Masters:
     return Masters(host)
 
 
+def test_edited_upload_command_saves_an_archive_that_the_destination_lacks(masters: Masters) -> None:
+    masters.back_up()
+    assert masters.run("secrets") == masters.run("upload") == 0
+    credentials = masters.host.root / "store.conf"
+    credentials.write_text("x")
+    masters.install(f"; : --config {credentials}")
+    only_new_archives = 'case $1 in *.tar.age) [ ! -e "$2/${1##*/}" ] || exit 1 ;; esac'
+    masters.host.program("cp", f'{only_new_archives}; exec {shutil.which("cp")} "$@"')
+    assert masters.run("secrets") == 0
+    assert masters.run("upload") == 0
+    assert masters.status().is_possible
+    assert str(credentials) not in [file.path for file in masters.open(f"{masters.store}/").files["master-1"]]
+
+
 def test_uploaded_copy_has_every_master_and_no_plaintext(masters: Masters) -> None:
     assert "no secrets archive yet" in masters.status().summary
     assert masters.run("secrets") == 0
@@ -127,7 +141,8 @@ def test_uploaded_copy_has_every_master_and_no_plaintext(masters: Masters) -> No
     assert masters.status().is_possible
     archive = masters.open(f"{masters.store}/")
     assert tuple(archive.files) == MASTERS
-    assert {Path(file.path) for file in archive.files["master-3"]} == {masters.etc, *masters.etc.iterdir()}
+    settings = masters.host.root / "master-3/schedule-prod-1.json"
+    assert {Path(file.path) for file in archive.files["master-3"]} == {masters.etc, *masters.etc.iterdir(), settings}
     assert masters.open(archive.address) == archive
     for directory in (masters.folder, masters.store, masters.host.root / "master-3"):
         assert not [path for path in directory.rglob("*") if path.is_file() and b"SECRET" in path.read_bytes()]
@@ -201,7 +216,8 @@ def test_what_a_later_pod_mounts_is_saved_or_reported(masters: Masters) -> None:
 
     assert masters.run("secrets", "master-3") == 0
     paths = [Path(file.path) for file in masters.open(masters.archives()[0]).files["master-3"]]
-    saved = {str(path.relative_to(other)) for path in paths if not path.is_relative_to(masters.etc)}
+    saved = {str(path.relative_to(other)) for path in paths if path.is_relative_to(other)}
+    assert {path.name for path in paths if not {masters.etc, other} & {path, *path.parents}} == {"schedule-prod-1.json"}
     assert saved == {*texts, "conf/link"} - {"state/rows", "conf/access.log"}
     status = masters.status()
     lacking = {text.split()[0] for text in status.secrets["master-3"].lacks}
