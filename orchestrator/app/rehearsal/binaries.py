@@ -44,6 +44,10 @@ class RehearsalBinaries:
         """Whether the rehearsal requires an API server."""
         return bool(self.api or self.api_server or self.encryption)
 
+    def without_api(self) -> RehearsalBinaries:
+        """For a backup that has failed its checks: an API server that lacks a key takes minutes to time out."""
+        return replace(self, api_server=None, encryption="", api=False)
+
     @contextmanager
     def extract_images(self, reporter: Reporter) -> Iterator[RehearsalBinaries]:
         """Extract the binaries from the images into a temporary directory.

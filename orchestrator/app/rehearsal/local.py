@@ -46,11 +46,11 @@ _POLL_S = 0.05
 
 
 def rehearse_with_binaries(
-    source: ReadableSnapshot, programs: RehearsalBinaries, keys: Path | None, reporter: Reporter
+    source: ReadableSnapshot, programs: RehearsalBinaries, keys: Path | None, reporter: Reporter, *, skips_api: bool
 ) -> Rehearsal:
     """Rehearse on the laptop with the chosen binaries. ``keys`` is the path of an encryption configuration."""
     with programs.extract_images(reporter) as unpacked:
-        api = find_api_server(unpacked.api_server, keys, required=unpacked.needs_api)
+        api = None if skips_api else find_api_server(unpacked.api_server, keys, required=unpacked.needs_api)
         return rehearse(source, unpacked.etcd, reporter, api)
 
 

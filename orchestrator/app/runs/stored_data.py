@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
-from orchestrator.core.hosts.stored_data import StoredData, parse_stored_data
+from orchestrator.core.hosts.stored_data import OLD_DATA_NAME, StoredData, parse_stored_data
 from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import query_script
 
@@ -35,3 +37,17 @@ async def read_all_stored_data(
     prefix = api.etcd_prefix.rstrip("/") + "/"
     found = await asyncio.gather(*(_read_data(cluster, facts, name, kept_by, prefix) for facts in hosts))
     return {host: data for host, data in zip(facts_by_host, found, strict=True) if data}
+
+
+async def read_old_data(
+    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], restore: Plan
+) -> dict[str, StoredData]:
+    """Return the data on which each host starts if the restore is undone, with the keys that it had before."""
+    data_by_host = await read_all_stored_data(cluster, facts_by_host, OLD_DATA_NAME, kept_by=restore.run)
+    shared = next(iter(data_by_host.values()), None)
+    if shared is None:
+        return {}
+    return {
+        host: replace(data_by_host.get(host, shared), served_with=restore.key_fingerprints.get(host, ()))
+        for host in facts_by_host
+    }

@@ -36,6 +36,11 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
     if file.host not in cluster.connections.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
     await warn_of_sudo_log(cluster, file.host)
+    return await download_keys(cluster, file)
+
+
+async def download_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
+    """Read the keys without looking at sudo's log first. Raises UsageError."""
     output = await cluster.query(
         file.host, Script(file="recover/keys.sh", values={"file": file.path}, timeout_s=API_REQUEST_S)
     )

@@ -34,6 +34,11 @@ class EncryptedValues:
         feed_live_keys(keyspace, values)
         return values
 
+    @property
+    def has_local_keys(self) -> bool:
+        """Whether any object is encrypted with a key that a configuration holds."""
+        return bool(self._pairs)
+
     def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
         if not user_key.startswith(self._prefix):
             return

@@ -8,6 +8,7 @@ from typing import TypedDict, Unpack
 from orchestrator import __version__
 from orchestrator.adapters.build import build_id
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.checks.encryption import record_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.applications import Applications, Protection, ProtectiveWrite
 from orchestrator.core.model.cost import Cost
@@ -78,6 +79,7 @@ def assemble_plan(
         inventory=cluster.inventory,
         facts=binding_facts(cluster.inventory, facts_by_host),
         host_keys={name: cluster.fingerprint(name) for name in cluster.remotes},
+        key_fingerprints=record_keys(facts_by_host),
         authorities=tuple(sorted(cluster.authorities)),
         estimate=estimate,
         files=scripts_used_by(phases, cluster.scripts),

@@ -22,3 +22,12 @@ async def warn_of_sudo_log(cluster: Cluster, host: str) -> None:
     if streams is None or "output" in streams:
         for finding in check_sudo_log(host, streams):
             cluster.reporter.note(f"warning: {host}: {finding.what}; {finding.remedy} [{finding.name}]")
+
+
+async def may_log_output(cluster: Cluster, host: str) -> bool:
+    """Return False only if sudo is known not to record what the host sends."""
+    output = await cluster.query(host, Script(file="observe/sudo.sh"))
+    if output.failure:
+        return True
+    streams = parse_sudo_logs(parse_facts(output.text))
+    return streams is None or "output" in streams

@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from orchestrator.core.hosts.encryption import key_fingerprints
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
@@ -61,6 +63,7 @@ class _CommonMetadata(Frozen):
         shared_files: The sha256 of each file that all masters must share, by path. These are the CAs, the
             service-account keys and the encryption configuration.
         encryption_keys: The provider and the name of each key in the API server's encryption configuration.
+        key_fingerprints: The fingerprints of those keys. Releases before 0.13.0 did not record them.
         has_quorum: Whether the member had a quorum. If not, the backup may lack writes that other members have.
         kubernetes_versions: The versions of the API servers. There are several in the middle of an upgrade.
         packed: The compressed or encrypted file, or None if the stored file is the plain snapshot.
@@ -75,6 +78,7 @@ class _CommonMetadata(Frozen):
     cluster_id: str
     shared_files: dict[str, str]
     encryption_keys: tuple[str, ...]
+    key_fingerprints: tuple[KeyFingerprint, ...] = ()
     has_quorum: bool = True
     kubernetes_versions: tuple[str, ...] = ()
     packed: EncodedFile | None = None
@@ -397,6 +401,7 @@ def describe_backup(
         snapshot=snapshot,
         shared_files=dict(facts.member.trust.files),
         encryption_keys=facts.member.trust.encryption_keys or (),
+        key_fingerprints=key_fingerprints(facts.member.trust.encryption),
         has_quorum=facts.member.has_quorum,
         kubernetes_versions=kubernetes_versions,
     )

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.hosts.encryption import IDENTITY
+from orchestrator.core.hosts.encryption import IDENTITY, key_fingerprints, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 
 Listings = Mapping[str, Sequence[StoredBackup]]
@@ -35,12 +35,17 @@ def configured_keys(facts: HostFacts) -> tuple[str, ...] | None:
     return (IDENTITY,) if facts.api.client_ca else None
 
 
-def missing_keys(backup: StoredBackup, hosts: Iterable[HostFacts]) -> list[str]:
-    """Return the keys that were configured when a backup was taken, and that an API server lacks."""
+def missing_keys(backup: StoredBackup, hosts: Collection[HostFacts]) -> list[str]:
+    """Return the keys that were configured when a backup was taken, and that an API server lacks or has replaced."""
     if backup.metadata is None:
         return []
     recorded = backup.metadata.encryption_keys
     if not recorded and backup.metadata.shared_files:  # a master without an API server records neither
         recorded = (IDENTITY,)
     configured = list(filter(None, map(configured_keys, hosts)))
-    return [key for key in recorded if any(key not in keys for keys in configured)]
+    replaced = set()
+    for facts in hosts:
+        replaced.update(
+            replaced_keys(backup.metadata.key_fingerprints, key_fingerprints(facts.member.trust.encryption))
+        )
+    return [key for key in recorded if key in replaced or any(key not in keys for keys in configured)]

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, key_fingerprints, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import join_names, printable, truncate_list
 
 
@@ -69,7 +70,40 @@ def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]
     """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
     used = {key for keys in (data.stored_with or {}).values() for key in keys}
     needed = [each for each in data.served_with if each.key in used]
-    if replaced := replaced_keys(needed, key_fingerprints(facts.member.trust.encryption)):
-        what = f"its key {printable(join_names(replaced))} is not the one that last served {data.name}"
-        remedy = "list both keys under that name in the encryption configuration of every master, the earlier one first"
+    current = key_fingerprints(facts.member.trust.encryption)
+    if replaced := replaced_keys(needed, current):
+        what = f"its key {printable(join_names(replaced))} has been replaced since it served {data.name}"
+        remedy = (
+            "in the encryption configuration of every master, list two keys of that name: first the earlier one, "
+            "then the current one; if the current one wrote that data: --override encryption-key"
+        )
         yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy, can_override=True)
+    elif ambiguous := _ambiguous_cbc_keys(facts) & {each.key for each in needed}:
+        what = f"which of its keys named {printable(join_names(sorted(ambiguous)))} wrote {data.name}"
+        remedy = "list that one first on every master, or the API server cannot read one object in 256"
+        yield unchecked(Check.ENCRYPTION_KEY, facts.host, what, remedy)
+
+
+def _ambiguous_cbc_keys(facts: HostFacts) -> set[str]:
+    """Return the names whose keys must be in the right order; see ``KeyFault.GARBLED``."""
+    names = set()
+    for rule in facts.member.trust.encryption or ():
+        for name, fingerprints in rule.keys.items():
+            if name.startswith("aescbc ") and len(set(fingerprints)) > 1:
+                names.add(name)
+    return names
+
+
+def record_keys(facts_by_host: Mapping[str, HostFacts]) -> dict[str, tuple[KeyFingerprint, ...]]:
+    """Return the keys of each host that has any, for a plan."""
+    found = {host: key_fingerprints(facts.member.trust.encryption) for host, facts in facts_by_host.items()}
+    return {host: keys for host, keys in found.items() if keys}
+
+
+def describe_changed_keys(
+    planned: Mapping[str, Sequence[KeyFingerprint]], facts_by_host: Mapping[str, HostFacts]
+) -> Iterator[str]:
+    """Say why the trial of a saved plan no longer holds. The checks of names cover an ordinary rotation."""
+    for host, current in record_keys(facts_by_host).items():
+        if replaced := replaced_keys(planned.get(host, ()), current):
+            yield f"{host}: the encryption key {printable(join_names(replaced))} changed"

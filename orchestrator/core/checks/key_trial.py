@@ -6,6 +6,8 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto
 
+from orchestrator.core.checks import blockers
+from orchestrator.core.hosts.stored_data import SNAPSHOT_NAME
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, pluralize, printable
@@ -33,19 +35,26 @@ class UnreadableObject:
     fault: KeyFault
 
 
-def check_snapshot_readable(host: str, unreadable: Collection[UnreadableObject]) -> Iterator[Finding]:
-    """Block if a host's own keys fail on the snapshot. ``check_encryption_keys`` reports the missing names."""
+def check_readable(host: str, name: str, unreadable: Collection[UnreadableObject]) -> Iterator[Finding]:
+    """Block if a host's own keys fail on the data called ``name``. ``check_encryption_keys`` reports missing names."""
     if replaced := _with_fault(unreadable, KeyFault.REPLACED):
-        what = f"its key {_name_keys(replaced)} is not the snapshot's, and does not decrypt {_count(replaced)}"
+        what = f"its key {_name_keys(replaced)} was replaced, and cannot decrypt {name}: {_count(replaced)}"
         remedy = (
-            "list both keys under that name in the encryption configuration of every master: first the snapshot's, "
-            "which its secrets archive has, and then the current one, which a rollback needs"
+            "in the encryption configuration of every master, list two keys of that name: "
+            f"first the one that wrote {name}, then the current one"
         )
         yield block(Check.ENCRYPTION_KEY, host, what, remedy, can_override=True)
     elif garbled := _with_fault(unreadable, KeyFault.GARBLED):
-        what = f"it has several keys named {_name_keys(garbled)}, and an earlier one garbles {_count(garbled)}"
-        remedy = "list the snapshot's key first in the encryption configuration of every master"
+        what = f"it has several keys named {_name_keys(garbled)}, and the wrong one garbles {name}: {_count(garbled)}"
+        remedy = f"in the encryption configuration of every master, list the key that wrote {name} first"
         yield block(Check.ENCRYPTION_KEY, host, what, remedy, can_override=True)
+
+
+def check_chosen_keys(unreadable: Collection[UnreadableObject]) -> Iterator[Finding]:
+    """Block if the keys of `--encryption-config` fail on the snapshot."""
+    if unreadable:
+        what = f"--encryption-config lacks the snapshot's key {_name_keys(unreadable)}, for {_count(unreadable)}"
+        yield block(Check.ENCRYPTION_KEY, "", what, "pass the configuration from the time of the snapshot")
 
 
 def check_archived_keys(host: str, path: str, unreadable: Collection[UnreadableObject]) -> Iterator[Finding]:
@@ -67,9 +76,18 @@ def check_stays_readable(
         yield block(Check.ENCRYPTION_KEY, host, what, remedy, can_override=True)
 
 
-def untried_kms(host: str) -> Finding:
-    what = "whether the KMS provider decrypts the snapshot's objects: only the provider has the key"
+def key_blockers(findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    return tuple(finding for finding in blockers(tuple(findings)) if finding.name == Check.ENCRYPTION_KEY)
+
+
+def untried_kms(host: str, name: str = SNAPSHOT_NAME) -> Finding:
+    what = f"whether the KMS provider decrypts {name}: only the provider has the key"
     return unchecked(Check.ENCRYPTION_KEY, host, what, "make sure that its plugin runs on this machine")
+
+
+def untried_keys(host: str, name: str, reason: str) -> Finding:
+    what = f"whether its keys decrypt {name}: {printable(reason)}"
+    return unchecked(Check.ENCRYPTION_KEY, host, what, "make sure that no key was replaced under its name")
 
 
 def _with_fault(objects: Iterable[UnreadableObject], fault: KeyFault) -> list[UnreadableObject]:

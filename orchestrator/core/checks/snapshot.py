@@ -15,6 +15,7 @@ from orchestrator.core.model.rebuild import Move
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
 from orchestrator.kubernetes.contents import Contents
+from orchestrator.kubernetes.registry import api_resource
 
 _PAUSE_PATCH = '{"spec":{"paused":true}}'
 _LOCAL_VOLUME_DRIVERS = ("local", "hostPath")
@@ -47,6 +48,14 @@ def check_snapshot_matches(
         yield from check_same_kubernetes(snapshot, masters)
     yield from _check_cluster_api(snapshot)
     yield from check_snapshot_alarms(snapshot, [facts for _, facts in masters if facts.member.config])
+
+
+def check_has_objects(contents: Contents) -> Iterator[Finding]:
+    """Block a snapshot of an empty etcd, or of another application's."""
+    if not any(api_resource(row.resource) for row in contents.objects):
+        what = "the snapshot has no Kubernetes objects: it is of an empty etcd, or of another application's"
+        remedy = "choose another backup, and find out which etcd this one was taken from"
+        yield block(Check.OTHER_CLUSTER, "", what, remedy, can_override=True)
 
 
 def _is_configured(member: SnapshotMember, configs: Sequence[EtcdConfig]) -> bool:

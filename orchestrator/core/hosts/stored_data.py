@@ -14,6 +14,9 @@ from orchestrator.etcd.versions import Minor, minor_version, newest_version, spl
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import parse_key
 
+SNAPSHOT_NAME = "the snapshot"
+OLD_DATA_NAME = "the data from before the restore"
+
 _VERSION = re.compile(r"Version([0-9.]{3,9})")
 _STORED = re.compile(r"^stored ([!-~]{1,600}) (k8s[ -~]{0,300})$", re.MULTILINE)
 _SERVED = re.compile(r"^served ([0-9.]{5,20})$", re.MULTILINE)
@@ -44,7 +47,7 @@ class StoredData:
 
 def snapshot_data(snapshot: SnapshotFacts) -> StoredData:
     return StoredData(
-        "the snapshot",
+        SNAPSHOT_NAME,
         etcd_version=newest_version(snapshot.cluster_version, snapshot.storage_version),
         size_bytes=snapshot.size_bytes,
         stored_with=snapshot.stored_with or {"secrets": snapshot.secret_keys},  # older plans have only `secret_keys`

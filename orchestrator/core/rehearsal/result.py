@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
+from orchestrator.core.checks import blockers
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import StrategyName
 from orchestrator.core.plans.outage_time import estimate_outage_s
 from orchestrator.core.rehearsal.api import ApiRehearsal
@@ -32,6 +34,7 @@ class Rehearsal:
         start_s: How long etcd then took to respond.
         api: The result of the API server check, or None if no API server was started.
         host: The host on which the rehearsal ran. It is empty for this laptop.
+        findings: What a restore's checks say about the backup.
         rebuild: The checks of the backup's secrets archive, or None if it has none.
     """
 
@@ -44,6 +47,7 @@ class Rehearsal:
     host: str = ""
     rebuild: RebuildTrial | None = None
     may_be_kublr: bool = True
+    findings: tuple[Finding, ...] = ()
 
     @property
     def is_served(self) -> bool:
@@ -61,7 +65,7 @@ class Rehearsal:
 
     @property
     def is_good(self) -> bool:
-        return self.is_served and not (self.api and self.api.faults)
+        return self.is_served and not blockers(self.findings) and not (self.api and self.api.faults)
 
     @property
     def fails_rebuild(self) -> bool:

@@ -20,6 +20,7 @@ pytestmark = pytest.mark.full
 
 PROGRAMS = build_kubernetes(Versions())
 SECRET = "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
+OTHER_SECRET = "YWJjZGVmZ2hpamtsbW5vcHFyc3R1dnd4eXphYmNkZWY="
 GADGET = "{apiVersion: example.com/v1alpha1, kind: Gadget, metadata: {name: gadget-%d}}\n"
 BETA_OBJECT = """apiVersion: admissionregistration.k8s.io/v1beta1
 kind: MutatingAdmissionPolicyBinding
@@ -89,6 +90,20 @@ def test_encrypted_objects_need_the_masters_configuration(folder: Path, tmp_path
     ended = rehearse(folder, tmp_path / "home")
     assert ended.returncode == 64
     assert "encrypted with aescbc key1: pass the masters' configuration with --encryption-config" in ended.stderr
+
+
+def test_replaced_key_fails_at_once_and_works_again_if_both_are_listed(folder: Path, tmp_path: Path) -> None:
+    keys = tmp_path / "keys.yml"
+    keys.write_text(CONFIGURATION % OTHER_SECRET)
+    ended = rehearse(folder, tmp_path / "home", f"--encryption-config={keys}", "--json")
+    result = json.loads(ended.stdout)
+    assert (ended.returncode, result["api"]) == (3, None)
+    assert "aescbc key1" in result["findings"][0]["what"]
+
+    keys.write_text(CONFIGURATION % f"{SECRET}}}, {{name: key1, secret: {OTHER_SECRET}")
+    ended = rehearse(folder, tmp_path / "second-home", f"--encryption-config={keys}", "--json")
+    assert ended.returncode == 0, ended.stderr
+    assert json.loads(ended.stdout)["api"]["objects"] > GADGETS
 
 
 def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) -> None:

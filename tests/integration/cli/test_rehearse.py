@@ -51,6 +51,14 @@ def test_report_has_the_verdict_and_an_estimate_of_the_outage(path: Path, tmp_pa
     assert "<b>" not in (directory / "report.html").read_text()
 
 
+def test_file_without_kubernetes_objects_is_not_good(tmp_path: Path) -> None:
+    other = Path(__file__).parents[2] / "fuzz/corpus/pages.db"
+    result = subprocess.run(argv(other, "--json"), env=environment(tmp_path), capture_output=True, check=False)
+    report = json.loads(result.stdout)
+    assert (result.returncode, report["is_good"]) == (3, False)
+    assert "no Kubernetes objects" in report["findings"][0]["what"]
+
+
 def test_keys_are_not_sent_to_a_host(path: Path, tmp_path: Path) -> None:
     words = argv(path, "--on", "master-1", "--encryption-config", "master-2:/etc/keys.yml")
     result = subprocess.run(words, env=environment(tmp_path), capture_output=True, text=True, check=False)

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 from jinja2 import DictLoader, Environment
 
 from harness.wal import segment_name
@@ -15,13 +16,16 @@ from orchestrator.adapters.stores.wal_archive import list_local_archive
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.retention import backups_to_remove
 from orchestrator.core.backups.wal_archive import parse_archive
+from orchestrator.core.hosts.encryption import key_fingerprints
 from orchestrator.core.hosts.host_facts import ApiServerFacts
-from orchestrator.core.hosts.parse_member import _encryption_keys, parse_live_member
+from orchestrator.core.hosts.parse_member import _encryption_keys, parse_live_member, parse_trust
 from orchestrator.core.model.script_header import COMMAND_FIXES, shell_assignments
 from orchestrator.core.times import DAY_S, HOUR_S
+from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import read_metadata, run, script, write_backup
 from tests.support import builders
+from tests.support.encryption import NEW_KEY, OLD_KEY, rule
 
 NOW_S = 1_800_000_000
 SERIES = "000001-20270101t000000z-0000000000000000"
@@ -128,6 +132,23 @@ def test_encryption_keys_are_named_alike(host: FakeHost, snapshot: Path) -> None
     assert run(host, script(host, snapshot, masters)) == 0
     printed = shell(host, "host/lib/kubernetes/encryption_keys.sh", 'encryption_keys "$config"', config=config)
     assert read_metadata(host).encryption_keys == _encryption_keys(printed) != ()
+
+
+def test_encryption_keys_get_the_same_fingerprints(host: FakeHost, snapshot: Path) -> None:
+    kms = {"resources": ["pods"], "providers": [{"kms": {"name": "vault"}}]}
+    swapped = {"resources": ["configmaps"], "providers": [{"aesgcm": {"keys": [{"secret": "c2VjcmV0", "name": "b"}]}}]}
+    text = yaml.safe_dump({"resources": [rule(OLD_KEY, NEW_KEY), kms, swapped]}, sort_keys=False)
+    config = host.root / "encryption.yaml"
+    config.write_text(text)
+    masters = builders.masters()
+    masters["master-1"] = builders.altered(masters["master-1"], api=ApiServerFacts(encryption=str(config)))
+    host.program("curl", "exit 7")
+    assert run(host, script(host, snapshot, masters)) == 0
+    recorded = read_metadata(host).key_fingerprints
+    assert [each.key for each in recorded] == ["aescbc key1", "aescbc key1", "aesgcm b"]
+    assert recorded == key_fingerprints(read_encryption_rules(text))
+    monitored = parse_trust(host.facts("observe/member.sh", prefix="/registry", encryption=config))
+    assert recorded == key_fingerprints(monitored.encryption)
 
 
 @pytest.mark.parametrize(

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from orchestrator.core.model.finding import Severity
+from orchestrator.core.checks import blockers
+from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.rebuild import RebuildTrial
 from orchestrator.core.rehearsal.result import Rehearsal
@@ -31,7 +32,8 @@ class RehearsalDocument(Document):
     Attributes:
         path: The location of the snapshot.
         host: The host on which the rehearsal ran. It is empty for the laptop.
-        is_good: Whether etcd serves the snapshot, and the API server, if one was started, can read all of it.
+        is_good: Whether etcd serves the snapshot, no finding is a blocker, and the API server, if one was started, can
+            read all of it.
         revision: The revision that the restored etcd reported.
         hash_kv: The HashKV that the restored etcd reported.
         expected: The revision and the HashKV that were computed from the snapshot file.
@@ -40,6 +42,7 @@ class RehearsalDocument(Document):
         manual_outage_s: The estimated outage of a real restore with etcd's own tool (the manual strategy).
         aided_outage_s: The estimated outage of a real restore by the distribution's agent (the aided strategy).
         api: The result of the API server check, or null if no API server was started.
+        findings: What a restore's checks say about the backup. Most of them need an inventory.
         rebuild: The checks of the backup's secrets archive, or null if it has none.
     """
 
@@ -58,6 +61,7 @@ class RehearsalDocument(Document):
     manual_outage_s: int
     aided_outage_s: int
     api: ApiRehearsal | None
+    findings: tuple[Finding, ...] = ()
     rebuild: RebuildTrial | None = None
 
 
@@ -71,6 +75,8 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         )
     elif rehearsal.is_good:
         yield "result", "good: etcd restored the file and serves exactly its content"
+    elif rehearsal.is_served and blockers(rehearsal.findings):
+        yield "result", "NOT good: etcd serves the file, but a restore from it would fail"
     elif rehearsal.is_served:
         yield "result", "NOT good: etcd serves the file, but the API server cannot read all of it"
     else:
@@ -92,19 +98,20 @@ def rehearsal_lines(rehearsal: Rehearsal) -> Iterator[tuple[str, str]]:
         yield from _api_lines(rehearsal.api)
     if rehearsal.is_good and not snapshot.hashed:
         yield "note", UNHASHED_NOTE
+    yield from _finding_lines(rehearsal.findings)
     if rehearsal.rebuild:
-        yield from _rebuild_lines(rehearsal.rebuild)
+        yield from _finding_lines(each for each in rehearsal.rebuild.findings if each not in rehearsal.findings)
+        yield "rebuild", printable(_rebuild_verdict(rehearsal.rebuild))
     elif rehearsal.is_served:
         yield "rebuild", "not checked: no secrets archive was found beside this backup"
 
 
-def _rebuild_lines(trial: RebuildTrial) -> Iterator[tuple[str, str]]:
-    """Yield the findings, the worst last, and then the verdict."""
+def _finding_lines(findings: Iterable[Finding]) -> Iterator[tuple[str, str]]:
+    """Yield the worst finding last."""
     labels = {Severity.BLOCK: "blocker", Severity.WARN: "warning", Severity.INFO: "note"}
-    for hosts, finding in reversed(list(group_findings(trial.findings))):
+    for hosts, finding in reversed(list(group_findings(tuple(findings)))):
         text = "; ".join(filter(None, (finding.what, finding.remedy)))
         yield labels[finding.severity], printable(f"{finding.name} on {hosts}: {text}")
-    yield "rebuild", printable(_rebuild_verdict(trial))
 
 
 def _rebuild_verdict(trial: RebuildTrial) -> str:
@@ -118,6 +125,8 @@ def _rebuild_verdict(trial: RebuildTrial) -> str:
 
 
 def rehearsal_error(address: str, rehearsal: Rehearsal) -> RefusedError | None:
+    if blocking := blockers(rehearsal.findings):
+        return RefusedError(f"{address} failed the rehearsal: {printable(blocking[0].what)}")
     if not rehearsal.is_good:
         reason = "etcd does not serve the snapshot's data; take another backup"
         return RefusedError(f"{address} failed the rehearsal: {reason}")
@@ -155,6 +164,7 @@ def rehearsal_json(path: str, rehearsal: Rehearsal) -> RehearsalDocument:
         manual_outage_s=rehearsal.outage_s("manual"),
         aided_outage_s=rehearsal.outage_s("aided"),
         api=rehearsal.api,
+        findings=rehearsal.findings,
         rebuild=rehearsal.rebuild,
     )
 

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.adapters.objects.at_rest import parse_keys
 from orchestrator.app.session.key_trial import EncryptedValues
-from orchestrator.core.checks.key_trial import KeyFault, check_snapshot_readable, check_stays_readable
+from orchestrator.core.checks.key_trial import KeyFault, check_readable, check_stays_readable
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 
 VALUE_FIELD = b"\x2a"
@@ -27,7 +27,7 @@ def unreadable(values, *rules):
 @pytest.mark.parametrize("provider", ["aescbc", "aesgcm", "secretbox"])
 def test_other_key_of_the_same_name_blocks_until_both_are_listed(provider):
     values = stored({"/registry/secrets/shop/a": NEW_KEY, "/registry/secrets/shop/b": OLD_KEY}, provider)
-    (finding,) = check_snapshot_readable("master-1", unreadable(values, rule(NEW_KEY, provider=provider)))
+    (finding,) = check_readable("master-1", "the snapshot", unreadable(values, rule(NEW_KEY, provider=provider)))
     assert f"{provider} key1" in finding.what
     assert "1 object, such as /registry/secrets/shop/b" in finding.what
     assert not unreadable(values, rule(OLD_KEY, NEW_KEY, provider=provider))
@@ -37,8 +37,8 @@ def test_wrong_aescbc_key_garbles_some_objects_if_it_is_listed_first():
     values = stored({f"/registry/secrets/shop/{number}": OLD_KEY for number in range(1000)})
     garbled = unreadable(values, rule(NEW_KEY, OLD_KEY))
     assert {each.fault for each in garbled} == {KeyFault.GARBLED}
-    (finding,) = check_snapshot_readable("master-1", garbled)
-    assert "the snapshot's key first" in finding.remedy
+    (finding,) = check_readable("master-1", "the snapshot", garbled)
+    assert "the key that wrote the snapshot first" in finding.remedy
     assert not unreadable(values, rule(OLD_KEY, NEW_KEY))
 
 

@@ -1,0 +1,68 @@
+"""Try the keys of the hosts' own encryption configurations on some data. The keys stay in memory."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Sequence
+
+from orchestrator.adapters.objects.at_rest import EncryptionKeys
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.encryption_keys import download_keys
+from orchestrator.app.session.key_trial import EncryptedValues
+from orchestrator.app.session.sudo_log import may_log_output
+from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.checks.key_trial import check_readable, untried_keys, untried_kms
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.model.finding import Finding
+from orchestrator.errors import UsageError
+
+
+async def read_unlogged_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
+    """Read keys that the operator has not asked for, and that must not leave a trace. Raises UsageError."""
+    if await may_log_output(cluster, file.host):
+        raise UsageError(f"sudo on {file.host} may log them")
+    return await download_keys(cluster, file)
+
+
+async def try_master_keys(
+    cluster: Cluster, values: EncryptedValues, name: str, hosts: Iterable[HostFacts]
+) -> list[Finding]:
+    """``name`` is what findings call the data. A rebuilt host gets its archive's keys, which are tried apart."""
+    servers = [facts for facts in hosts if facts.api.encryption and not facts.is_rebuilt]
+    findings = []
+    if values.has_kms:
+        findings += [untried_kms(facts.host, name) for facts in servers]
+    if values.has_local_keys:
+        trials = (_try_keys(cluster, values, name, group) for group in _with_equal_keys(servers))
+        for found in await asyncio.gather(*trials):
+            findings += found
+    return findings
+
+
+def _with_equal_keys(servers: Iterable[HostFacts]) -> list[list[HostFacts]]:
+    groups: list[list[HostFacts]] = []
+    for facts in servers:
+        rules = facts.member.trust.encryption
+        equal = [group for group in groups if group[0].member.trust.encryption == rules]
+        if rules is not None and equal:
+            equal[0].append(facts)
+        else:
+            groups.append([facts])
+    return groups
+
+
+async def _try_keys(cluster: Cluster, values: EncryptedValues, name: str, group: Sequence[HostFacts]) -> list[Finding]:
+    """Read the keys from the first host that can send them safely."""
+    untried = []
+    for sender in group:
+        try:
+            keys = await read_unlogged_keys(cluster, HostLocation(sender.host, sender.api.encryption))
+        except UsageError as error:
+            untried.append(untried_keys(sender.host, name, error.message))
+            continue
+        unreadable = values.unreadable_with(keys)
+        findings: list[Finding] = []
+        for facts in group:
+            findings += check_readable(facts.host, name, unreadable)
+        return findings
+    return untried

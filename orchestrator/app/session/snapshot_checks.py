@@ -1,0 +1,30 @@
+"""The checks that need a snapshot's objects, and not only its facts. `plan`, `check` and `rehearse` share them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.core.checks.snapshot import check_has_objects
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.stored_data import SNAPSHOT_NAME
+from orchestrator.core.model.finding import Finding
+
+
+async def check_objects(
+    cluster: Cluster, scan: SnapshotScan, facts_by_host: Mapping[str, HostFacts], name: str = SNAPSHOT_NAME
+) -> list[Finding]:
+    """Check that the API servers would find objects, and could decrypt them. Findings call the data ``name``."""
+    hosts = [facts_by_host[host.name] for host in cluster.inventory.hosts_to_stop if host.name in facts_by_host]
+    findings: list[Finding] = []
+    if any(facts.api.is_installed for facts in hosts):
+        findings += check_has_objects(scan.contents)
+    if scan.contents.encryption:  # otherwise the keys stay on the masters, and the ciphers are not loaded
+        from orchestrator.app.session.key_trial import EncryptedValues
+        from orchestrator.app.session.master_keys import try_master_keys
+
+        cluster.reporter.note(f"trying the encryption keys on {name}")
+        values = EncryptedValues.of(scan.parsed.keys, scan.contents.prefix)
+        findings += await try_master_keys(cluster, values, name, hosts)
+    return findings
