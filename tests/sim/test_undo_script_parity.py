@@ -175,9 +175,9 @@ def test_simulated_probe_reports_same_leftovers_as_real_script(left: str, tmp_pa
 
 
 def without_sizes(facts: dict[str, str]) -> dict[str, list[str]]:
-    """Return the non-empty facts without file sizes, which are meaningless in the simulation."""
+    """Return the non-empty facts without file sizes and times, which are meaningless in the simulation."""
     lines = {name: sorted(line.rpartition("\t")[2] for line in value.splitlines()) for name, value in facts.items()}
-    return {name: values for name, values in lines.items() if values}
+    return {name: values for name, values in lines.items() if values and name != "wal_times"}
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.script}: {case.name}")

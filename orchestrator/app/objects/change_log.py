@@ -10,6 +10,7 @@ from typing import Any
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.app.objects.earlier_backups import Backup, BackupSearch, read_backup
+from orchestrator.app.objects.wal_ancestors import with_ancestors
 from orchestrator.app.replay.changes import WalWrites, infer_writes
 from orchestrator.app.replay.kinds import CRD_DIRECTORY, definitions_in
 from orchestrator.app.replay.wal import open_wal
@@ -78,7 +79,7 @@ class ChangeLog:
         address = str(next(iter(choices or ()), request.backup.typed)) if request.backup else ""
         cluster = None if request.wal_directories else await session.cluster(needs=())
         wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
-        inferring = infer_writes(wal, key_filter(kinds), session.new_spool(), window)
+        inferring = infer_writes(await with_ancestors(wal), key_filter(kinds), session.new_spool(), window)
         writes = await session.cleanup.enter_async_context(inferring)
         if writes.log.has_encrypted_values:
             await keys.fetch()

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import asynccontextmanager, suppress
-from dataclasses import dataclass, field
+import sys
+from collections.abc import AsyncIterator, Callable, Container, Mapping, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
 from functools import lru_cache
 
 from orchestrator.adapters.replay.files import open_scratch
@@ -15,6 +16,7 @@ from orchestrator.app.replay.recent import SegmentSearch
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.changes.inference import InferredLog, WriteInference
 from orchestrator.core.changes.window import AroundRevisions, Window, keys_to_look_up, segments_in_order
+from orchestrator.core.replay.ancestors import Ancestor
 from orchestrator.core.replay.histories import (
     SegmentEnd,
     adds_nothing,
@@ -69,7 +71,7 @@ class WalHistory:
 async def infer_writes(
     wal: WalAccess, is_wanted: Callable[[bytes], bool], spool: Spool, window: Window | None = None
 ) -> AsyncIterator[WalWrites]:
-    """Read the cluster's newest WAL, as far back as any member or archive has it. Raises RefusedError.
+    """Read the cluster's newest WAL and its ancestors, as far back as any copy reaches. Raises RefusedError.
 
     The writes before the ``window`` may be left out. If anything is irregular, such as a gap or a clock, none are.
     """
@@ -83,8 +85,48 @@ async def infer_writes(
             if recent := await _infer_recent(wal, peers, is_wanted, window, scratch, spool):
                 yield recent
                 return
-    async with infer_history(wal, peers, is_wanted, spool) as history:
-        yield history.writes
+    async with AsyncExitStack() as scratch_files:
+        history = await scratch_files.enter_async_context(infer_history(wal, peers, is_wanted, spool))
+        writes = history.writes
+        for ancestor in wal.ancestors:
+            if not (kept := wal.kept_by(ancestor.kept_by)):
+                break
+            wal = _without(wal, history.copies)
+            try:
+                _require_continued(ancestor, writes)
+                history = await scratch_files.enter_async_context(infer_history(wal, kept, is_wanted, spool))
+                writes = _prepend(ancestor, history.writes, writes)
+            except RefusedError as error:
+                note = f"the writes before run {ancestor.kept_by} were not read: {error.message}"
+                writes = replace(writes, start_note="; ".join(filter(None, (writes.start_note, note))))
+                break
+        yield writes
+
+
+def _without(wal: WalAccess, copies: Sequence[WalSource]) -> WalAccess:
+    """Leave out the copies of one history, so that no note calls them unread."""
+    others = []
+    for source in wal.sources:
+        is_redundant = source.kind is WalPlace.ARCHIVE and adds_nothing(source, copies, wal.sources)
+        if source not in copies and not is_redundant:
+            others.append(source)
+    return replace(wal, sources=others)
+
+
+def _require_continued(ancestor: Ancestor, later: WalWrites) -> None:
+    """Raise RefusedError if writes are missing in between. They may have replaced any of the ancestor's values."""
+    if later.gap or not ancestor.is_continued_at(later.log.first_revision):
+        raise RefusedError("the later WAL does not reach back to its rollback; `--at` with a backup still reads them")
+
+
+def _prepend(ancestor: Ancestor, earlier: WalWrites, later: WalWrites) -> WalWrites:
+    """Raise RefusedError if the ancestor's WAL is incomplete."""
+    if earlier.gap:
+        raise RefusedError(earlier.gap)
+    if not ancestor.is_complete_at(earlier.log.last_revision):
+        raise RefusedError(f"their WAL ends at revision {earlier.log.last_revision}, not {ancestor.last_revision}")
+    log = earlier.log.followed_by(later.log)
+    return replace(later, log=log, sources=(*earlier.sources, *later.sources), start_note=earlier.start_note)
 
 
 async def _infer_recent(
@@ -111,11 +153,30 @@ async def _infer_recent(
             if not window.is_exact_in(log):
                 return None
             directories = tuple(keys.prefix() + directory for directory in window.directories)
-        earlier = await search.earlier_values(keys_to_look_up(log, window), directories, index + 1)
-        used, beginning = tuple(dict.fromkeys(map(str, sequence.used))), await search.head(0)
+        wanted = keys_to_look_up(log, window)
+        earlier = await search.earlier_values(wanted, directories, index + 1)
+        beginning = await search.head(0)
+        for ancestor in wal.ancestors:
+            kept = wal.kept_by(ancestor.kept_by)
+            if not (kept and ancestor.is_continued_at(beginning.first_revision)):
+                break
+            wal = _without(wal, [*peers, *archives])
+            peers = kept
+            archives, notes = await find_archives(wal, peers)
+            search = SegmentSearch(wal, segments_in_order(peers[0], archives), spool)
+            wanted = _still_wanted(wanted, earlier, ancestor)
+            earlier = await search.earlier_values(wanted, directories, sys.maxsize) | earlier
+            beginning = await search.head(0)
+        used = tuple(dict.fromkeys(map(str, sequence.used)))
         if beginning.first_revision and beginning.clock.first_time_s:
             return WalWrites(log, keys.prefix(), used, "", sequence.end_note, "; ".join(notes), beginning, earlier)
     return None
+
+
+def _still_wanted(wanted: Mapping[bytes, int], found: Container[bytes], ancestor: Ancestor) -> dict[bytes, int]:
+    """Return the keys whose earlier values may be in the ancestor, with the revisions of those values."""
+    missing = {key: revision for key, revision in wanted.items() if key not in found}
+    return {key: revision for key, revision in missing.items() if revision <= ancestor.last_revision}
 
 
 def _count_voters(wal: WalAccess) -> int:

@@ -23,8 +23,16 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.replay.ancestors import Ancestor
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
-from orchestrator.core.replay.sources import MAX_LISTING_BYTES, Segment, WalPlace, WalSource, parse_wal_listing
+from orchestrator.core.replay.sources import (
+    MAX_LISTING_BYTES,
+    Segment,
+    WalPlace,
+    WalSource,
+    in_order_of_preference,
+    parse_wal_listing,
+)
 from orchestrator.core.text import hosts_by_cause, printable
 from orchestrator.errors import UsageError
 from orchestrator.etcd.wal import WalError
@@ -46,6 +54,7 @@ class WalAccess:
         unread: For each master whose WALs could not be listed, the reason.
         decrypt: For values that are encrypted at rest.
         deadline_s: The event loop's time after which ``read`` stops fetching and raises TimeoutError.
+        ancestors: The set-aside histories that the live one continues, from the newest.
     """
 
     sources: Sequence[WalSource]
@@ -56,6 +65,11 @@ class WalAccess:
     identity: Path | None = None
     decrypt: Decrypt = without_keys
     deadline_s: float | None = None
+    ancestors: Sequence[Ancestor] = ()
+
+    def kept_by(self, run: str) -> list[WalSource]:
+        """Return the copies that a run has set aside, the most complete first."""
+        return in_order_of_preference(source for source in self.sources if source.kept_by == run)
 
     @property
     def unread_note(self) -> str:

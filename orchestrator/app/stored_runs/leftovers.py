@@ -14,6 +14,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.plans.master import Master, build_masters
 from orchestrator.core.plans.undo.target import RunLeftovers
+from orchestrator.core.plans.undo.wal_period import parse_wal_period
 from orchestrator.core.text import to_int
 from orchestrator.errors import UnreachableError, suggest_command
 
@@ -30,7 +31,7 @@ async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
     uploads = (master.tool_path, f"{master.run_dir}/etcd", master.archive_path, master.unpack_dir)
     others = (*uploads, master.staged_path, master.kept_manifests, *wal)
     paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept_path}
-    values = {"state": master.state, "run": master.run, **paths, "others": others}
+    values = {"state": master.state, "run": master.run, **paths, "kept_wal": master.kept_wal_path, "others": others}
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
         raise UnreachableError(
@@ -43,4 +44,5 @@ async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
         paths=tuple((path, to_int(kib) * 1024) for kib, _, path in lines),
         released="released" in facts,
         is_missing="missing" in facts,
+        wal_period=parse_wal_period(facts.get("wal_times", "")),
     )

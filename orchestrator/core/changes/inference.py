@@ -17,7 +17,7 @@ import struct
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
-from itertools import compress, count, pairwise
+from itertools import chain, compress, count, pairwise
 from typing import NamedTuple
 
 from orchestrator.core.replay.reading import require_no_gap
@@ -331,6 +331,15 @@ class InferredLog:
     last_revision: int
     clock: RevisionClock
     has_encrypted_values: bool = False
+
+    def followed_by(self, later: InferredLog) -> InferredLog:
+        return InferredLog(
+            lambda: chain(self.writes(), later.writes()),
+            self.first_revision,
+            later.last_revision,
+            self.clock.followed_by(later.clock),
+            self.has_encrypted_values or later.has_encrypted_values,
+        )
 
 
 def _fill_in_revisions(outcomes: bytearray, revisions: array[int]) -> bytearray:

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from copy import copy
 from dataclasses import dataclass, field
+from itertools import chain
 
 from orchestrator.core.objects.resource_names import kubectl_resource, resolve_resource
 from orchestrator.core.replay.clocks import MAX_PAUSE_S, Renewals
@@ -80,6 +81,18 @@ class RevisionClock:
         """Return a copy that uses revisions, for a clock filled with step numbers. ``revisions`` is indexed by step."""
         clock = copy(self)
         clock._revisions, clock._cached = array("Q", (max(0, revisions[step]) for step in self._revisions)), None
+        return clock
+
+    def followed_by(self, later: RevisionClock) -> RevisionClock:
+        """Return a clock for both histories, to which nothing can be added. Each has voted on its own times."""
+        first = self._table
+        second = later._table
+        clock = copy(later if later._revisions else self)
+        clock._cached = _Timetable(
+            array("Q", chain(first.revisions, second.revisions)),
+            array("d", chain(first.times_s, second.times_s)),
+            (*first.set_back, *second.set_back),
+        )
         return clock
 
     def times_around(self, revision: int) -> tuple[float | None, float | None]:

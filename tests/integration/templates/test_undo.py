@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from orchestrator.core.plans.undo.wal_period import describe_deleted_wal, parse_wal_period
 from tests.integration.templates.host import OTHER_RUN, WITHOUT_APPLETS, FakeHost, ScriptResult, tree
 
 UNDO_RUN = "20261122t040000z-aaaa"
@@ -297,6 +299,16 @@ def test_hosts_lines_of_undone_run_are_removed(host: FakeHost, undo: FakeHost) -
     assert "etcd0" in hosts.read_text()
     assert undo.act("release/hosts.sh", hosts=hosts, undone=host.run).returncode == 0
     assert hosts.read_text() == "127.0.0.1 localhost\n"
+
+
+def test_finish_says_which_period_the_old_wal_covers(host: FakeHost) -> None:
+    wal = keep_and_restore(host) / "wal"
+    for name, written_s in (("0.wal", 1_700_000_000), ("1.wal", 1_700_003_600)):
+        (wal / name).touch()
+        os.utime(wal / name, (written_s, written_s))
+    period = parse_wal_period(leftovers(host)["wal_times"])
+    assert period is not None
+    assert "from before 2023-11-14T22:13:20Z to 2023-11-14T23:13:20Z" in describe_deleted_wal(host.run, [period])
 
 
 @WITHOUT_APPLETS

@@ -6,7 +6,7 @@ cleans up. The old data is what etcd had before the target run.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
@@ -25,6 +25,7 @@ from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.plans.services import ServicePlanner, managed_units, start_order
 from orchestrator.core.plans.steps import equal_data_probe, query_script, step_dir
 from orchestrator.core.plans.summary import CLEAN_UP_S, UPLINK_BYTES_PER_S, estimate_restore, left_out_warnings
+from orchestrator.core.plans.undo.wal_period import WalPeriod, describe_deleted_wal
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters
@@ -47,12 +48,14 @@ class RunLeftovers:
         paths: The paths that `finish` deletes, each with its size in bytes.
         released: Whether the run has unlocked this master, which is its last step there.
         is_missing: Whether the old data is neither in its original location nor set aside. Its disk may be unmounted.
+        wal_period: What the WAL that the run set aside covers, or None if there is none.
     """
 
     kept: str = ""
     paths: tuple[tuple[str, int], ...] = ()
     released: bool = False
     is_missing: bool = False
+    wal_period: WalPeriod | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -273,6 +276,13 @@ class UndoTarget:
         return equal_data_probe(masters, expect, serving=not on_old_data)
 
 
+def _describe_deleted_wals(target: UndoTarget) -> Iterator[str]:
+    by_run = {target.plan.run: target.leftovers, **target.other_leftovers}
+    for run in sorted(by_run):
+        if periods := [leftovers.wal_period for leftovers in by_run[run].values() if leftovers.wal_period]:
+            yield describe_deleted_wal(run, periods)
+
+
 def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     run = target.plan.run
     restored = target.plan.restored
@@ -285,6 +295,7 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
                 earlier_runs.append(name)
         names = join_names(earlier_runs)
         others = (f"what was set aside by earlier runs that can no longer be rolled back: {names}",) if names else ()
+        others = (*others, *_describe_deleted_wals(target))
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the data from before run {run}: that run can then no longer be rolled back", *others)

@@ -1,0 +1,21 @@
+"""Find the set-aside WALs that the cluster's data continues. `core.replay.ancestors` explains them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from orchestrator.app.replay.wal import WalAccess
+from orchestrator.app.runs.history import list_run_ids
+from orchestrator.app.runs.listing import read_history
+from orchestrator.core.replay.ancestors import find_ancestors
+
+
+async def with_ancestors(wal: WalAccess) -> WalAccess:
+    """Only the runs' records on the masters tell which data a rollback has returned to."""
+    keeping_runs = {source.kept_by for source in wal.sources if source.kept_by}
+    if wal.cluster is None or not keeping_runs:
+        return wal
+    oldest = min(keeping_runs)
+    recent_count = sum(run >= oldest for run in await list_run_ids(wal.cluster))
+    history = await read_history(wal.cluster, recent_count)
+    return replace(wal, ancestors=find_ancestors(history.runs))
