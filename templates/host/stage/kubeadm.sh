@@ -1,6 +1,7 @@
 # Installs the cluster's shared FILES in PKI, and lets kubeadm check this machine and pull the images. Starts nothing.
-# values: pki endpoint token_id [ignored] files...
+# values: pki endpoint token_id [ignored] [encryption] files...
 #   ignored                    `all` if kubeadm's checks only warn
+#   encryption                 where to install the API server's encryption configuration, if RUN has one
 #   RUN/credentials.settings   kubeadm's configuration and patches; each line is a file's name and its content
 {% include "host/lib/run/act.sh" %}
 {% include "host/lib/kubernetes/kubeadm_join.sh" %}
@@ -13,6 +14,13 @@ for file; do
     case $file in *.crt) chmod 644 "$pki/$file.part" ;; esac
     publish "$pki/$file" || exit 1
 done
+if [ -n "$encryption" ] && [ ! -e "$encryption" ]; then
+    (umask 022 && mkdir -p "${encryption%/*}") || exit 1
+    # It keeps its owner and mode, because the API server may not run as root.
+    tar -xpf "$folder.tar" -C "$folder" encryption || exit 1
+    cp -p "$folder/encryption" "$encryption.part" || exit 1
+    publish "$encryption" || exit 1
+fi
 secret=$(tar -xOf "$folder.tar" secret | tr -dc a-z0-9)
 cat >"$folder/discovery.conf" <<END || exit 1
 apiVersion: v1

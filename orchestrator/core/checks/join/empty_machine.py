@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from pathlib import PurePosixPath
 
 from orchestrator.core.checks.etcd import check_etcd_settings
 from orchestrator.core.checks.hosts import check_host_usable
@@ -187,10 +188,18 @@ def _check_files(new: Replacement) -> Iterator[Finding]:
         what = printable(f"kubeadm cannot issue certificates without {join_names(absent)}")
         yield block(Check.MISSING_FILE, sponsor, what, "with an external CA, run `kubeadm join` yourself")
     needed = needed_paths(new.sponsor)
-    extras = sorted(needed.keys() - {*shared, *generated})
+    extras = sorted(needed.keys() - {*shared, *generated, *_created_with_encryption(new)})
     if missing := [f"{path} ({needed[path]})" for path in extras if path not in present]:
         what = printable(f"kubeadm does not create files that the control plane needs: {', '.join(missing)}")
         yield block(Check.MISSING_FILE, name, what, f"copy them from {sponsor}", can_override=True)
+
+
+def _created_with_encryption(new: Replacement) -> list[str]:
+    """Return the copied file and its directories, one of which the API server mounts."""
+    if new.copied_encryption is None:
+        return []
+    path = PurePosixPath(new.copied_encryption)
+    return [str(created) for created in (path, *path.parents)]
 
 
 def _check_manifests(new: Replacement) -> Iterator[Finding]:

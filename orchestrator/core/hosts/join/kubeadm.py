@@ -194,6 +194,14 @@ class Replacement:
         )
 
     @property
+    def copied_encryption(self) -> str | None:
+        """The path of the sponsor's encryption configuration, if the machine lacks it. An existing file stays."""
+        path = self.sponsor.api.encryption
+        if path in self.sponsor_machine.paths and path not in self.machine.paths:
+            return path
+        return None
+
+    @property
     def sponsor_etcd(self) -> EtcdConfig:
         assert self.sponsor.member.config is not None
         return self.sponsor.member.config

@@ -34,7 +34,7 @@ from orchestrator.core.plans.steps import (
     release_step,
     script_step,
 )
-from orchestrator.core.text import join_names
+from orchestrator.core.text import join_names, printable
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,9 +123,11 @@ class ReplacementPlanner:
         sponsor = self._sponsor
         joining = self._joining
         shared: ScriptValues = {"pki": self.new.cluster.pki, "files": SHARED_FILES}
-        yield script_step(
-            StepName.STAGE_CREDENTIALS, sponsor, "pack the shared keys and a token", shared, rerunnable=True
-        )
+        packed = "the shared keys"
+        if encryption := self.new.copied_encryption:
+            shared = {**shared, "encryption": encryption}
+            packed += f", {printable(encryption)}"
+        yield script_step(StepName.STAGE_CREDENTIALS, sponsor, f"pack {packed} and a token", shared, rerunnable=True)
         yield self._token_step(StepName.STAGE_INVITE)
         yield Step(
             id=f"{StepName.STAGE_PUSH}/{joining.name}",

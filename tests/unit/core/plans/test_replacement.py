@@ -29,16 +29,17 @@ INVENTORY = inventory(2)
 HOST = INVENTORY.host("master-2")
 URL = f"https://{HOST.address}:2380"
 OTHER_URL = "https://10.20.0.99:2380"
-ENCRYPTION = "/etc/kubernetes/encryption.yaml"
+ENCRYPTION = "/etc/kubernetes/enc/encryption.yaml"
+AUDIT = "/etc/kubernetes/audit.yaml"
 API_SERVER = StaticPod(
     "kube-apiserver.yaml",
     ControlPlaneComponent.API_SERVER,
     flags=(("encryption-provider-config", ENCRYPTION),),
-    files=(ENCRYPTION, "/etc/kubernetes/pki/apiserver.crt"),
+    files=(ENCRYPTION, "/etc/kubernetes/enc", AUDIT, "/etc/kubernetes/pki/apiserver.crt"),
 )
 CLUSTER = KubeadmCluster(34, "cp:6443")
 MACHINE = KubeadmMachine(
-    {"kubeadm": 34, "kubelet": 34}, reaches_endpoint=True, paths={ENCRYPTION: "a"}, data_disk=Disk("sda", 1 << 40)
+    {"kubeadm": 34, "kubelet": 34}, reaches_endpoint=True, paths={AUDIT: "a"}, data_disk=Disk("sda", 1 << 40)
 )
 
 
@@ -51,10 +52,10 @@ def replacement(listed=None, *, learners=(), gone=(), alive=(), cluster=None, **
         HOST,
         HostFacts(HOST.name, MachineFacts(own_addresses=frozenset({"172.17.0.1", HOST.address}))),
         replace(MACHINE, **machine),
-        altered(sponsor, live=live, pods=pods, renewal=KUBEADM.renewal),
+        altered(sponsor, live=live, pods=pods, encryption=ENCRYPTION, renewal=KUBEADM.renewal),
         replace(
             MACHINE,
-            paths=dict.fromkeys((ENCRYPTION, *CLUSTER.shared_paths), "a"),
+            paths=dict.fromkeys((ENCRYPTION, AUDIT, *CLUSTER.shared_paths), "a"),
             objections={"Swap": "on", "Port-10250": "in use"},
         ),
         replace(CLUSTER, answering={sponsor.member.config.peer_url, *alive}, **cluster or {}),
@@ -99,13 +100,20 @@ def step_names(planned):
         (replacement(data_disk=None), "data-volume"),
         (replace(replacement(), routes={}), "peers"),
         (replace(replacement(), host=HOST.model_copy(update={"advertise_address": "10.9.9.9"})), "peers"),
-        (replacement(paths={ENCRYPTION: "a", replacement().etcd.member_path: "other"}), "not-empty"),
-        (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "b"}), "not-empty"),
-        (replacement(paths={ENCRYPTION: "a", "/etc/kubernetes/pki/ca.key": "a"}), ""),
+        (replacement(paths={AUDIT: "a", replacement().etcd.member_path: "other"}), "not-empty"),
+        (replacement(paths={AUDIT: "a", "/etc/kubernetes/pki/ca.key": "b"}), "not-empty"),
+        (replacement(paths={AUDIT: "a", "/etc/kubernetes/pki/ca.key": "a"}), ""),
     ],
 )
 def test_blockers(new, blocker):
     assert " ".join(finding.name for finding in blockers(findings(new))) == blocker
+
+
+@pytest.mark.parametrize(("present", "copied"), [({}, ENCRYPTION), ({ENCRYPTION: "other"}, None)])
+def test_encryption_configuration_is_copied_but_never_replaced(present, copied):
+    steps = (step for phase in phases(replacement(paths=present)) for step in phase.steps)
+    staging = [step.act for step in steps if step.name in ("stage.credentials", "stage.kubeadm")]
+    assert [script.values.get("encryption") for script in staging] == [copied, copied]
 
 
 def test_other_static_pods_are_reported():
