@@ -41,7 +41,7 @@ class NextStep:
         then: The calls for further hosts, each of which runs only if all before it have succeeded.
     """
 
-    kind: Literal["program", "ours", "variant", "again"]
+    kind: Literal["program", "editor", "ours", "variant", "again"]
     command: str = ""
     arguments: tuple[str, ...] = ()
     options: Mapping[str, Change] = field(default_factory=dict, hash=False)
@@ -67,6 +67,10 @@ def render_nothing(step: NextStep) -> str:
 def suggest_external(name: str, *words: str) -> NextStep:
     """Suggest any executable with exactly these arguments."""
     return NextStep("program", name, words)
+
+
+def suggest_editing_inventory() -> NextStep:
+    return NextStep("editor")
 
 
 def suggest_command(command: str, /, *arguments: str, **options: Change) -> NextStep:

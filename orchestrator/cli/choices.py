@@ -112,6 +112,9 @@ def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
         line = " ".join((step.command, *map(quote_readably, step.arguments)))
         calls = [f"{line} {command}" for command in step.commands]
         return " && ".join((*calls, *(render(further, typed) for further in step.then))) or line
+    if step.kind == "editor":
+        file = str(step.options.get("inventory", inventory))  # in a fleet, each cluster has its own
+        return f"${{EDITOR:-vi}} {quote_readably(file)}" if file else ""
     suggested = apply_step(step, typed, inventory)
     return suggested.shell_line() if suggested else ""
 
@@ -121,7 +124,7 @@ def render_remedy(error: OrchestratorError, typed: Choices, inventory: str = "")
     step = error.next_step
     if step is None:
         return ""
-    if error.is_lasting and step.kind != "program":
+    if error.is_lasting and step.kind not in ("program", "editor"):
         suggested = apply_step(step, typed, inventory)
         if suggested and _repeats(suggested, typed):
             return ""

@@ -168,7 +168,10 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
     elif remedy is None and refused:
         remedy = LOGIN_REFUSED_REMEDY
     message = with_advice(message, remedy) if remedy else message
-    raise error_class(message, suggest_command("check") if is_absent else None, is_lasting=True)
+    next_step = next((output.next_step for output in failures.values() if output.next_step), None)
+    if next_step is None and is_absent:
+        next_step = suggest_command("check")
+    raise error_class(message, next_step, is_lasting=True)
 
 
 async def _gather_facts(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from orchestrator.core.model.outcome import Failure, Output
+from orchestrator.errors import NextStep
 
 
 class SshError(Exception):
@@ -12,14 +13,17 @@ class SshError(Exception):
     value.
     """
 
-    def __init__(self, failure: Failure, detail: str, *, is_final: bool = False) -> None:
+    def __init__(
+        self, failure: Failure, detail: str, *, is_final: bool = False, next_step: NextStep | None = None
+    ) -> None:
         super().__init__(detail)
         self.failure = failure
         self.detail = detail
         self.is_final = is_final
+        self.next_step = next_step
 
     def to_output(self) -> Output:
-        return Output(None, failure=self.failure, detail=self.detail, is_final=self.is_final)
+        return Output(None, failure=self.failure, detail=self.detail, is_final=self.is_final, next_step=self.next_step)
 
 
 class ShellStartTimeoutError(SshError):

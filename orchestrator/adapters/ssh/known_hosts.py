@@ -22,7 +22,9 @@ from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.adapters.user_file import FileTooLargeError
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.text import agree
+from orchestrator.errors import NextStep, suggest_editing_inventory, suggest_external
 
+_COMPARE = "compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console"
 _PLAIN_ALGORITHMS = (
     "ssh-ed25519",
     "ecdsa-sha2-nistp256",
@@ -130,6 +132,24 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Whether the host presented a key, but no key for the host is in the inventory or a known_hosts file."""
         return self.presented_key is not None and not self._pins and not self._known_keys_by_file()
 
+    @property
+    def has_changed_key(self) -> bool:
+        """Whether the host presented a key, but another one is known for it."""
+        return self.presented_key is not None and not self.is_unknown_host
+
+    def suggest_new_key(self) -> NextStep:
+        """No suggested command trusts a changed key by itself: only the operator can verify it."""
+        if self._pins:
+            return suggest_editing_inventory()
+        return suggest_external(f"{self._delete_command()} && {self._login_that_asks()}")
+
+    def _login_that_asks(self) -> str:
+        return shlex.join((*_route(self.endpoint).argv("-o", "StrictHostKeyChecking=ask"), "true"))
+
+    def _delete_command(self) -> str:
+        name = shlex.quote(self._known_hosts_name())
+        return " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in self._known_keys_by_file())
+
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         """Keep the connection, to look up the host's algorithms later. asyncssh calls this method."""
         self.connection = conn
@@ -144,17 +164,19 @@ class HostKeyCheck(asyncssh.SSHClient):
             return "it has no host key of an accepted type"
         presented = f"{self.presented_key.get_algorithm()} {fingerprint(self.presented_key)}"
         if self._pins:
-            return f"its host key is {presented}, but the inventory has {', '.join(sorted(self._pins))}"
+            return (
+                f"its host key is {presented}, but the inventory has {', '.join(sorted(self._pins))}; if the machine "
+                f"was replaced, {_COMPARE}, then set its `host_key:` in the inventory to "
+                f"{fingerprint(self.presented_key)}"
+            )
         files = self._known_keys_by_file()
         if not files:
             return f"unknown host key {presented}; {self._advice_to_add()}"
         old_keys = dict.fromkeys(key for keys in files.values() for key in keys)  # several lines may have the same
         known_keys = f"{' and '.join(map(str, files))} {agree(len(files), 'has', 'have')} {', '.join(old_keys)}"
-        name = shlex.quote(self._known_hosts_name())
-        delete_command = " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in files)
         return (
             f"host key changed: it shows {presented}, but {known_keys}; if the host was rebuilt, delete the old key"
-            f" ({delete_command}) and then {self._advice_to_add()}"
+            f" ({self._delete_command()}) and then {self._advice_to_add()}"
         )
 
     @property
@@ -181,13 +203,10 @@ class HostKeyCheck(asyncssh.SSHClient):
         file = endpoint.known_hosts[0] if endpoint.known_hosts else Path("~/.ssh/known_hosts")
         scan = f"ssh-keyscan -p {endpoint.port} {endpoint.known_as} >> {shlex.quote(str(file))}"
         if endpoint.proxy_command or endpoint.settings.host_key_alias:  # ssh-keyscan supports neither
-            scan = shlex.join((*_route(endpoint).argv("-o", "StrictHostKeyChecking=ask"), "true"))
+            scan = self._login_that_asks()
         elif endpoint.via:  # a bastion may forward connections, but run no ssh-keyscan
             scan = shlex.join((*_route(endpoint).argv("-o", "StrictHostKeyChecking=accept-new"), "true"))
-        return (
-            "compare it with `ssh-keygen -lf` of /etc/ssh/ssh_host_*_key.pub on the host's console, then add it:"
-            f" {scan}"
-        )
+        return f"{_COMPARE}, then add it: {scan}"
 
 
 def _route(endpoint: Endpoint) -> SshRoute:

@@ -58,6 +58,8 @@ async def log_in(
                 reason = f"the ssh-agent at {endpoint.agent} does not respond: unlock it, or set `IdentityAgent none`"
                 raise SshError(failure, f"{endpoint.label}: {reason}") from error
             failure, reason = _classify_login_error(error, check)
+            if failure is Failure.HOST_KEY and check.has_changed_key:
+                raise SshError(failure, f"{endpoint.label}: {reason}", next_step=check.suggest_new_key()) from error
             if failure is Failure.LOGIN:
                 reason += _key_problem_hint(endpoint)
             if failure is Failure.UNREACHABLE and proxy:

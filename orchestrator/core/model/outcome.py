@@ -8,6 +8,7 @@ from enum import StrEnum
 
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.text import printable
+from orchestrator.errors import NextStep
 
 MAX_OUTPUT_BYTES = 8 << 20
 """The maximum size of a command's output. The addresses of 10,000 Services, a large response, take 2 MB.
@@ -66,6 +67,7 @@ class Output:
         failure: Why the host gave no usable response, if it gave none.
         limit_s: After a timeout, its length.
         is_final: Whether this command has stopped retrying the login to the host.
+        next_step: What lets the operator trust the host's new key, if that has changed.
     """
 
     exit_code: int | None
@@ -75,6 +77,7 @@ class Output:
     detail: str = ""
     limit_s: float = 0.0
     is_final: bool = False
+    next_step: NextStep | None = None
 
     @property
     def text(self) -> str:

@@ -14,19 +14,21 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from harness.next_steps import choices_of, render_after
 from harness.sshd import CONFIG, Sshd, fingerprint, free_port, login_name, make_key
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.local_socket import is_listening
 from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.pool import ConnectionPool
 from orchestrator.adapters.ssh.route import resolve_host_endpoint
+from orchestrator.cli.choices import render_remedy
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.outcome import ActionResult, Command, Failure, Output
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import DISTROS
 from orchestrator.engine.observe import observe, raise_if_unreachable
-from orchestrator.errors import LoginError, UsageError
+from orchestrator.errors import LoginError, UnreachableError, UsageError
 from orchestrator.ports import Remote
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, check_every_operation, host, inventory
 from tests.support.logins import log_in_all
@@ -105,6 +107,9 @@ async def test_changed_key_is_refused_with_command_to_remove_old_one(server: Ssh
     assert "changed" in output.detail and output.detail.count(old) == 1 and new in output.detail
     remove_command = output.detail.partition("delete the old key (")[2].partition(")")[0]
     assert remove_command == f"ssh-keygen -R '[127.0.0.1]:{server.port}' -f {shlex.quote(str(server.known_hosts))}"
+    removal, login = render_after()(output.next_step).split(" && ")
+    assert removal == remove_command
+    assert "StrictHostKeyChecking=ask" in login
     subprocess.run(shlex.split(remove_command), check=True, capture_output=True)
     assert "unknown host key" in (await connection_failure(host(server))).detail
 
@@ -277,6 +282,10 @@ async def test_only_pinned_keys_are_accepted(sshd: Sshd, tmp_path: Path) -> None
     output = await connection_failure(host(sshd, host_key=(pin,)))
     assert output.failure is Failure.HOST_KEY
     assert pin in output.detail and fingerprint(sshd.directory / "host_key.pub") in output.detail
+    assert "`host_key:`" in output.detail
+    with pytest.raises(UnreachableError) as raised:
+        raise_if_unreachable({"master-1": output})
+    assert render_remedy(raised.value, choices_of("check"), "prod 1.yml") == "${EDITOR:-vi} 'prod 1.yml'"
 
 
 # --- ciphers ---------------------------------------------------------------------------------------------
