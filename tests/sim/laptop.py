@@ -223,7 +223,7 @@ class _Laptop:
         """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""
         cluster = self.cluster()
         predecessor, observation = await find_predecessor(cluster, run), await cluster.observe()
-        await refuse_open_run(cluster, observation, run)
+        await refuse_open_run(cluster, observation, run, plan.snapshot.sha256)
         views = {
             name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.facts_by_host.items()
         }

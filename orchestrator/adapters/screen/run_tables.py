@@ -28,6 +28,7 @@ from orchestrator.core.report.plan.parking import still_parked_lines
 from orchestrator.core.report.runs.history import RunList, kept_data_heading, kept_data_lines, run_rows
 from orchestrator.core.report.runs.status import RunStatus, event_line, holder_lines
 from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.open_restore import describe_run_snapshot
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, phase_states
 from orchestrator.core.text import join_names, printable, truncate_list
@@ -53,6 +54,8 @@ def print_status(console: Console, status: RunStatus | RunList) -> None:
         print_next_command(console, status.render(option.step), label)
         print_text(console, option.meaning, " " * 6)
     print_heading(console, f"Run {plan.run}: {plan.kind} of {plan.inventory.cluster}, plan {plan.sha256[:12]}")
+    if snapshot := describe_run_snapshot(plan):
+        print_text(console, snapshot, "  snapshot: ")
     for line in holder_lines(plan.masters, status.run_locks, status.unreachable):
         print_text(console, line, "  ")
     console.print()

@@ -24,6 +24,7 @@ from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.reconcile import median_live_run_lock
 from orchestrator.core.plans.take_over import with_take_over
 from orchestrator.core.runs.markers import has_phase_started
+from orchestrator.core.runs.open_restore import advise_other_snapshot, describe_run_snapshot, restores_other_data
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.text import with_advice
 from orchestrator.engine.observe import Observation
@@ -80,10 +81,10 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
         return Predecessor(run, None, has_started_etcd)
 
 
-async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str) -> None:
+async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str, sha256: str) -> None:
     """Raise LockedError if a run other than ``taken_over`` has locked a host.
 
-    If that run can be taken over, the error explains how.
+    If that run can be taken over, the error explains how. ``sha256`` is that of the snapshot that the operator wants.
     """
     try:
         refuse_locked(observation, taken_over)
@@ -93,16 +94,28 @@ async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over
         held = [run_lock for run_lock in run_locks if run_lock.is_held]
         is_running = not all(is_abandoned(local_run_directory(name, lock.run), lock.attempt) for lock in held)
         runs = {run_lock.run for run_lock in run_locks}
-        if taken_over or is_running or len(runs) > 1:
+        if taken_over or len(runs) > 1:
             raise
-        run = run_locks[0].run
-        next_step = error.next_step
-        with suppress(OrchestratorError):
-            open_plan = await (await require_run(cluster, run)).read_likely_plan(cluster)
-            if open_plan.kind.reverts_a_run:  # resuming an undo would restore nothing
-                next_step = suggest_retry(take_over=run)
-        advice = f"if that run cannot finish, add --take-over {run}"
-        raise LockedError(with_advice(error.message, advice), next_step) from None
+        raise await _with_advice(error, cluster, run_locks[0].run, sha256, is_running=is_running) from None
+
+
+async def _with_advice(error: LockedError, cluster: Cluster, run: str, sha256: str, *, is_running: bool) -> LockedError:
+    take_over = suggest_retry(take_over=run)
+    next_step = error.next_step
+    with suppress(OrchestratorError):
+        state = await require_run(cluster, run)
+        plan = await state.read_likely_plan(cluster)
+        if restores_other_data(plan, sha256):
+            message = f"{error.message}\n  that run restores another snapshot: {describe_run_snapshot(plan)}"
+            if is_running:
+                return LockedError(message, next_step)
+            advice, step = advise_other_snapshot(plan, state.records, take_over)
+            return LockedError(f"{message}\n  {advice}", step)
+        if plan.kind.reverts_a_run:  # resuming an undo would restore nothing
+            next_step = take_over
+    if is_running:
+        return error
+    return LockedError(with_advice(error.message, f"if that run cannot finish, add --take-over {run}"), next_step)
 
 
 def take_over_from(

@@ -5,7 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.push_source import FileSource
 from orchestrator.app.runs.execute import Attempt, RunOptions
+from orchestrator.app.runs.history import lookup_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
@@ -14,14 +16,14 @@ from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.app.stored_runs.loading import connect_for_run
 from orchestrator.app.stored_runs.resumable import ended_before_replacement, prepare_resume
 from orchestrator.app.stored_runs.undo import run_or_roll_back_plainly
+from orchestrator.core.backups.locations import LatestScheduled, NewestInDirectory
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.workers import disrupts_more
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.runs.open_restore import advise_other_snapshot, describe_run_snapshot, restores_other_data
 from orchestrator.core.runs.result import RunResult
-from orchestrator.errors import (
-    OrchestratorError,
-)
+from orchestrator.errors import OrchestratorError, UsageError, suggest_variant
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,11 +32,18 @@ class ResumeRequest:
     snapshot: SnapshotRequest | None
     options: RunOptions
 
+    @property
+    def names_file(self) -> bool:
+        """False for `latest` or a directory, whose newest backup changes while a script repeats its command."""
+        return self.snapshot is not None and not isinstance(self.snapshot.location, LatestScheduled | NewestInDirectory)
+
 
 async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
     """Continue a run from the state on its hosts. Raises LockedError if another process is still executing it."""
     snapshot = await load_snapshot(request.snapshot, session) if request.snapshot else None
     cluster = await connect_for_run(session, request.run)
+    if snapshot and request.names_file:
+        await _refuse_other_snapshot(snapshot.path, cluster, request.run)
     await confirm_destroyed(session, cluster.inventory.left_out)
     return await continue_run(
         session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None)
@@ -49,6 +58,8 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
         total_s = cluster.clock.steady_time() - cluster.started_s
         error = unhealthy_error(None) if attempt.options.require_healthy else None
         return CompletedRun(loaded.plan, RunResult(), total_s, error=error)
+    if snapshot := describe_run_snapshot(plan):
+        cluster.reporter.note(f"run {plan.run} restores {snapshot}")
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
     # workers than the plan, or a harsher restart policy.
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
@@ -60,6 +71,24 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
     except OrchestratorError as error:
         _add_identity(error, plan, attempt.options)
         raise
+
+
+async def _refuse_other_snapshot(path: Path, cluster: Cluster, run: str | None) -> None:
+    """Raise UsageError for a `--snapshot` that the run would ignore, because the masters already have its own."""
+    state = await lookup_run(cluster, run)
+    if state is None or not state.run_locks:  # there is nothing to resume, which is reported later
+        return
+    plan = await state.read_likely_plan(cluster)
+    file = FileSource(path)
+    sha256 = await file.sha256(file.size_bytes)
+    is_base = plan.replay is not None and sha256 == plan.replay.base_sha256
+    if restores_other_data(plan, sha256) and not is_base:
+        advice, step = advise_other_snapshot(plan, state.records, suggest_variant("restore", take_over=plan.run))
+        raise UsageError(
+            f"run {plan.run} restores another snapshot: {describe_run_snapshot(plan)}\n"
+            f"  to continue with that one, omit --snapshot\n  {advice}",
+            step,
+        )
 
 
 def _add_identity(error: OrchestratorError, plan: Plan, options: RunOptions) -> None:

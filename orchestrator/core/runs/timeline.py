@@ -97,10 +97,25 @@ def sort_events(events: Iterable[Event]) -> tuple[Event, ...]:
 
 
 def merge_events(journal: Iterable[Event], markers: Iterable[Event]) -> tuple[Event, ...]:
-    """Merge this laptop's journal with the marker events of the attempts that other laptops made."""
+    """Complete this laptop's journal from the markers.
+
+    They add the attempts of other laptops, and the rest of an attempt whose journal breaks off, as on a full disk.
+    """
     local_events = [event for event in journal if "at_utc" in event]
-    local_attempts = {event.get("attempt") for event in local_events}
-    return sort_events((*local_events, *(event for event in markers if event["attempt"] not in local_attempts)))
+    ended = set()
+    attempt = None
+    for event in local_events:
+        if event.get("kind") == "attempt":
+            attempt = event.get("attempt")
+        elif event.get("kind") == "attempt-ended":
+            ended.add(attempt)
+    known = set(map(_identity, local_events))
+    further = (event for event in markers if event["attempt"] not in ended and _identity(event) not in known)
+    return sort_events((*local_events, *further))
+
+
+def _identity(event: Event) -> tuple[object, ...]:
+    return event.get("attempt"), event.get("step"), event.get("kind")
 
 
 def step_spans(events: Iterable[Event]) -> tuple[StepSpan, ...]:

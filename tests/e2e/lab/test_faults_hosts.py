@@ -187,13 +187,9 @@ def test_restore_survives_full_disks(scene: Scene, laptop_disk: Path) -> None:
         with scene.start_until("keep.copy acting", *scene.resuming()) as process:
             subprocess.run(["dd", "if=/dev/zero", f"of={laptop_disk}/filler"], check=False, capture_output=True)
             ended = process.end()
-        assert ended.code == 10, ended
-        assert "No space left" in ended.error and "free some space" in ended.error
-        assert ended.next_step.startswith("orchestrator resume -i"), ended
+        assert ended.code == 0, ended
         (laptop_disk / "filler").unlink()
 
-        resumed = scene.laptop.run(*scene.resuming())
-        assert resumed.code == 0, resumed
         status = scene.laptop.run("status", "-v", "-i", scene.inventory, *truth.runs(scene.lab))
         assert "damaged" not in status.out
         scene.assert_restored()
