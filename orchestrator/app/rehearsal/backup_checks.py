@@ -39,6 +39,9 @@ async def check_backup(source: ReadableSnapshot, keys: EncryptionKeys | None, se
             findings += await _check_against_masters(source, await session.cluster(needs=()))
         except OrchestratorError as error:  # the rehearsal itself may not need the masters
             findings.append(unchecked(Check.OTHER_CLUSTER, "", f"{_UNCHECKED}: {error.message}", ""))
+    elif contents.encryption and not keys:
+        what = "whether the masters' keys decrypt the snapshot"
+        findings.append(unchecked(Check.ENCRYPTION_KEY, "", what, "add -i or --encryption-config"))
     return sort_findings(dict.fromkeys(findings))
 
 
