@@ -168,10 +168,15 @@ def raise_if_unreachable(failures: Mapping[str, Output], remedy: str | None = No
     elif remedy is None and refused:
         remedy = LOGIN_REFUSED_REMEDY
     message = with_advice(message, remedy) if remedy else message
-    next_step = next((output.next_step for output in failures.values() if output.next_step), None)
+    next_step = suggest_new_host_key(failures)
     if next_step is None and is_absent:
         next_step = suggest_command("check")
     raise error_class(message, next_step, is_lasting=True)
+
+
+def suggest_new_host_key(failures: Mapping[str, Output]) -> NextStep | None:
+    """Return the step for the first host whose key has changed, if there is one."""
+    return next((output.next_step for output in failures.values() if output.next_step), None)
 
 
 async def _gather_facts(

@@ -13,6 +13,7 @@
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/kubernetes/encryption_keys.sh" %}
+{% include "host/lib/kubernetes/key_fingerprints.sh" %}
 {% include "host/lib/kubernetes/mirrored_images.sh" %}
 {% include "host/lib/facts/unit_version.sh" %}
 api_server_images() { # Asks etcd, which knows every master's API server, even while they are down.
@@ -71,5 +72,6 @@ names=
 if [ -r "$encryption" ]; then names=$(encryption_names "$encryption"); fi
 printf '{ %s, "taken_at_utc":"%s", "etcd_version":"%s", "cluster_id":"%s", "kube_system_uid":"%s", "snapshot":{ %s }, "packed":%s, ' \
     "$known" "$(date -u -d "@$began" +%Y-%m-%dT%H:%M:%SZ)" "$version" "$id" "$uid" "$plain" "$packed" &&
+    printf '"key_fingerprints":[%s], ' "$(if [ -r "$encryption" ]; then key_fingerprints "$encryption"; fi)" &&
     printf '"kubernetes_versions":[%s], ' "$(kubernetes_versions)" &&
     printf '"shared_files":{ %s }, "encryption_keys":[%s], "has_quorum":%s}\n' "$(checksums "$@")" "$names" "$quorum"

@@ -21,6 +21,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_directories, query_schedules
@@ -36,7 +37,7 @@ from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.timeouts import reading_s
-from orchestrator.engine.observe import Observation
+from orchestrator.engine.observe import Observation, suggest_new_host_key
 from orchestrator.errors import OrchestratorError
 
 
@@ -72,6 +73,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     )
     observation = preflight.observation
     if source and scan:
+        objects = await check_objects(cluster, scan, observation.facts_by_host)
+        preflight = preflight.with_findings(objects, request.overrides)
         observations = first_observations(cluster, observation, source.address, scan.versions(source.metadata))
         observations = replace(observations, snapshot_facts=scan.facts)
     else:
@@ -113,6 +116,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
             session.reporter.note(f"no evidence was gathered: {evidence.reason}")
         else:
             diagnosis = replace(diagnosis, evidence=evidence)
+    diagnosis = replace(diagnosis, next_step=diagnosis.next_step or suggest_new_host_key(observation.unreachable))
     return CheckResult(
         (*cause_findings(diagnosis.state), *sort_findings(findings)),
         (*observation.facts_by_host, *observation.unreachable),

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from orchestrator.app.objects.kept_snapshot import Perishable
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.undo_source import ActionRequest, load_undo
+from orchestrator.app.objects.wal_ancestors import with_ancestors
 from orchestrator.app.replay.without_backup import HistoryRequest, read_own_history, reconstruct_objects
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -44,7 +45,9 @@ async def load_objects(
         case SnapshotRequest():
             return LoadedObjects(await _load_backup(source, keys, session), selection, keys)
         case HistoryRequest():
-            snapshot, revisions, kube_system, recreated = await reconstruct_objects(source, keys, session)
+            snapshot, revisions, kube_system, recreated = await reconstruct_objects(
+                source, keys, session, with_ancestors
+            )
             cluster = session.inventory.cluster
             perishable = Perishable.of(
                 snapshot.path, cluster, str(sorted(set(revisions))), kube_system, is_of_moment=True

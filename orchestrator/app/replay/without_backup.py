@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -13,7 +13,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error
 from orchestrator.app.replay.changes import infer_writes
 from orchestrator.app.replay.kinds import resolve_point
-from orchestrator.app.replay.wal import open_wal
+from orchestrator.app.replay.wal import WalAccess, open_wal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.ids import new_run_id
@@ -60,7 +60,12 @@ class Reconstruction(NamedTuple):
     recreated: Collection[ObjectKey]
 
 
-async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session: Session) -> Reconstruction:
+async def reconstruct_objects(
+    request: HistoryRequest,
+    keys: KeySource,
+    session: Session,
+    with_ancestors: Callable[[WalAccess], Awaitable[WalAccess]],
+) -> Reconstruction:
     """Write each named object as it was at its own point, as a snapshot for `recover`.
 
     The WAL is read only if the members' history (their uncompacted revisions) is too short. Raises RefusedError.
@@ -75,7 +80,7 @@ async def reconstruct_objects(request: HistoryRequest, keys: KeySource, session:
     with suppress(RefusedError):
         return _write_reconstruction(past, points, spool)
     wal = await open_wal(request.wal_directories, request.identity, cluster.reporter, cluster)
-    async with infer_writes(wal, key_filter(), spool) as writes:
+    async with infer_writes(await with_ancestors(wal), key_filter(), spool) as writes:
         if writes.gap:
             raise RefusedError(
                 f"the deletion is older than the members' history, and the WAL is incomplete: {writes.gap}"

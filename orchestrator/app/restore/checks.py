@@ -15,6 +15,7 @@ from orchestrator.app.session.authorities import compare_ca, remember_authoritie
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core.checks import blockers
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -65,9 +66,10 @@ async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> Checke
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     remember_authorities(cluster, prepared.scan.outlines)
     preflight, settings = await prepared.check(restore_method(strategy, tool, take_over), cluster)
-    await refuse_open_run(cluster, preflight.observation, take_over)
+    await refuse_open_run(cluster, preflight.observation, take_over, prepared.scan.facts.sha256)
     other_ca = await compare_ca(cluster, prepared.scan.outlines, preflight.observation.facts_by_host)
-    preflight = preflight.with_findings(other_ca, request.overrides)
+    objects = await check_objects(cluster, prepared.scan, preflight.observation.facts_by_host, prepared.data_name)
+    preflight = preflight.with_findings((*other_ca, *objects), request.overrides)
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     return CheckedRestore(prepared, preflight, strategy, tool, settings, predecessor, masters)
 

@@ -22,10 +22,12 @@ from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.sources.archives import NoArchiveError, find_archive
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.key_trial import key_blockers
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.checks.settings import CURED_BY_SETTINGS
 from orchestrator.core.hosts.bare import is_bare
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.stored_data import SNAPSHOT_NAME
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, StrategyName
 from orchestrator.core.model.rebuild import Move, Rebuild
@@ -94,6 +96,7 @@ class PreparedRestore:
     scan: SnapshotScan
 
     extension: ClassVar[type[RunExtension]] = RunExtension
+    data_name: ClassVar[str] = SNAPSHOT_NAME
     needs_diagnosis: ClassVar[bool] = True
     """False if the cause of the outage is obvious from the request."""
 
@@ -128,6 +131,12 @@ class PreparedRestore:
         step = self._suggest_next(blocked, cluster)
         if blocked.needs_old_settings:
             step = suggest_variant("plan", with_settings=True, **self._choices)
+        if key_blockers(blocked.findings) and self.scan.contents.encryption:
+            from orchestrator.app.sources.archived_keys import describe_archived_keys
+
+            message += "\n  " + await describe_archived_keys(
+                self.source, self.scan, self.request.snapshot.identity, cluster
+            )
         if not blocked.has_lost_masters or isinstance(self.request.snapshot, SalvageRequest):
             return RefusedError(message, step)
         try:

@@ -15,13 +15,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator import __version__
-from orchestrator.adapters.build import build_id
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
-from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
+from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
-from orchestrator.adapters.stores.spool import create_private_file
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
@@ -31,6 +28,7 @@ from orchestrator.app.runs.next_backup import suggest_backup
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.push_sources import PushSources
+from orchestrator.app.runs.run_journal import RunJournal, start_journal
 from orchestrator.app.runs.served import (
     ControlPlaneCheck,
     api_error,
@@ -42,10 +40,9 @@ from orchestrator.app.runs.served import (
 from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.ids import laptop_name, local_run_directory, new_attempt_name, open_journal
+from orchestrator.app.session.ids import local_run_directory, new_attempt_name
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
-from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
@@ -199,7 +196,7 @@ async def _run_attempt(
     answers = attempt.options.answers
     attempt_name = disks.attempt
     stored = attempt.stored or plan
-    journal = _start_journal(cluster, stored, attempt_name)
+    journal = start_journal(cluster, stored, attempt_name, attempt.past)
     sources = PushSources(cluster, plan, attempt.snapshot, attempt.number == 1, attempt.options.identity, extension)
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     workers = RunWorkers(cluster, stored, set() if attempt.stored else set(cluster.remotes), disks.absent_nodes)
@@ -272,7 +269,7 @@ def _count_earlier_outage(coordinator: Coordinator, events: Sequence[Event]) -> 
         result.up_at_s = earlier.ended_s
 
 
-async def _recount_outage(cluster: Cluster, coordinator: Coordinator, journal: FileJournal) -> None:
+async def _recount_outage(cluster: Cluster, coordinator: Coordinator, journal: RunJournal) -> None:
     """Move the outage's end to before this attempt, if a worker's markers show that another laptop had ended it."""
     with contextlib.suppress(OrchestratorError):
         state = await lookup_run(cluster, coordinator.plan.run)
@@ -292,28 +289,8 @@ def _create_transfers(cluster: Cluster, plan: Plan, attempt: str, bytes_per_s: f
     return TransferManager(plan.relay, distributor, attempt, cluster.reporter.note, is_urgent)
 
 
-def _start_journal(cluster: Cluster, plan: Plan, attempt: str) -> FileJournal:
-    """Open the journal and save the plan next to it. Raises OrchestratorError if the laptop cannot write them."""
-    try:
-        journal = open_journal(plan.inventory.cluster, plan.run, cluster.clock)
-        with create_private_file(journal.directory / "plan.json") as file:
-            file.write(plan.saved_text)
-        if plan.may_be_packed and isinstance(plan.inventory.policies.volumes, VolumesHook):
-            with create_private_file(journal.directory / WHOLE_PLAN_FILE) as file:
-                file.write(plan.whole_text)
-        release = {"format": JOURNAL_FORMAT, "tool_version": __version__, "tool_build": build_id()}
-        hashes = {"plan_sha256": plan.sha256, "stored_sha256": plan.stored_sha256}
-        journal.write("attempt", attempt=attempt, laptop=laptop_name(), **hashes, **release)
-    except OSError as error:
-        raise OrchestratorError(
-            f"cannot write the journal on this laptop: {error.strerror}: {error.filename or 'its disk'}; "
-            "free some space, or set XDG_STATE_HOME to a directory with free space"
-        ) from error
-    return journal
-
-
 async def _execute(
-    cluster: Cluster, coordinator: Coordinator, journal: FileJournal, extension: RunExtension
+    cluster: Cluster, coordinator: Coordinator, journal: RunJournal, extension: RunExtension
 ) -> OrchestratorError | None:
     """Execute the plan, and record the end of the attempt.
 
@@ -397,13 +374,13 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Se
     return replace(completed, evidence=evidence, served=served, error=error)
 
 
-def _record_api_failures(journal: FileJournal, served: ApiCheckResult | None) -> None:
+def _record_api_failures(journal: RunJournal, served: ApiCheckResult | None) -> None:
     if served and served.failures:
         with contextlib.suppress(OSError):
             journal.write("api-unproven", failures=[str(failure) for failure in served.failures])
 
 
-def _end_journal(journal: FileJournal, **fields: object) -> None:
+def _end_journal(journal: RunJournal, **fields: object) -> None:
     """Record the end of the attempt. A disk error is ignored, because the outcome is also shown on the screen."""
     with contextlib.suppress(OSError):
         journal.write("attempt-ended", **fields)

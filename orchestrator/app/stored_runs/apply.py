@@ -20,6 +20,7 @@ from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.app.session.session import Session
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.core.checks.bump import stale_bump_reason
+from orchestrator.core.checks.encryption import describe_changed_keys
 from orchestrator.core.hosts.history import was_placed_later
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.plan import MasterFacts, Plan
@@ -101,6 +102,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     changes += await _changed_manifests(cluster, plan)
     facts_by_host = preflight.observation.facts_by_host
+    changes += describe_changed_keys(plan.key_fingerprints, facts_by_host)
     if reason := stale_bump_reason(plan.bump, plan.inventory, facts_by_host, method, is_in_copy=plan.is_bump_in_copy):
         changes.append(reason)
     if changes:

@@ -39,11 +39,14 @@ from orchestrator.core.applications.rollback import (
 )
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.key_trial import key_blockers
 from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.hosts.disks import DiskUse
+from orchestrator.core.hosts.stored_data import OLD_DATA_NAME
 from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications, needs_copy
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
@@ -65,6 +68,7 @@ class ChosenRollback:
     file: Path | None = None
     disks: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     carried: bytes = b""
+    unreadable: tuple[Finding, ...] = ()  # keys that fail on the old data, and so on the plain rollback too
 
     async def have_disks_moved(self, cluster: Cluster) -> bool:
         if not any(self.disks.values()):
@@ -80,6 +84,8 @@ def _mounted(uses: Sequence[DiskUse]) -> set[CsiDisk]:
 @dataclass(frozen=True)
 class _PreparedRollback(PreparedRestore):
     edits: bool
+
+    data_name = OLD_DATA_NAME
 
     def may_edit(self, cluster: Cluster) -> bool:
         return self.edits
@@ -190,6 +196,8 @@ async def _choose(
     source = await _salvage(restore.run, session, None if may_need_edits else max_bytes)
     prepared = await _prepare(plain, restore, latest, source, session)
     checked = await examine_restore(prepared, cluster)
+    if unreadable := key_blockers(checked.preflight.findings):
+        return replace(_unprotected(plain, Applications(), unreadable[0].what), unreadable=unreadable)
     forecast = await forecast_checked(checked, session)
     if forecast.effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")

@@ -21,7 +21,7 @@ from orchestrator.app.runs.history import lookup_run, require_run
 from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
-from orchestrator.app.runs.stored_data import read_all_stored_data
+from orchestrator.app.runs.stored_data import read_old_data
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
@@ -138,11 +138,13 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
         will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
         chosen = await choose_rollback(planned.plan, planned.target, planned.failed, session, will_prompt=will_prompt)
+        refuse_blocked(apply_overrides(finding, request.overrides) for finding in chosen.unreadable)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
         named = () if planned.other_runs and not request.run else (planned.latest.plan.run,)
-        next_step = suggest_command(planned.kind, *named, override=planned.overrides)
+        needed = dict.fromkeys((*planned.overrides, *(finding.name for finding in chosen.unreadable)))
+        next_step = suggest_command(planned.kind, *named, override=tuple(needed))
         return preview_plan(session, chosen.plan, next_step)
     await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
     if not session.confirm and await chosen.have_disks_moved(planned.target.cluster):  # a prompt can wait for hours
@@ -324,7 +326,7 @@ async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str
     facts_by_host = with_planned_paths(facts_by_host, undone)
     names = (host.name for host in cluster.inventory.hosts_to_stop)
     starting = {name: facts_by_host[name] for name in names if name not in undone.rebuilt_hosts}
-    data_by_host = await read_all_stored_data(cluster, starting, "the data from before the restore", kept_by=undone.run)
+    data_by_host = await read_old_data(cluster, starting, undone)
     if undo.kind is PlanKind.ABORT:
         return tuple(check_abort(undone, starting, data_by_host))
     return (*check_all_can_start(starting, data_by_host), *check_returning_manifests(undone, starting))

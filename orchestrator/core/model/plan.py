@@ -23,6 +23,7 @@ from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.outcome import Command
@@ -396,6 +397,7 @@ class Plan(Frozen):
         facts: The facts of each master on which the plan depends.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
+        key_fingerprints: The encryption keys of each host at planning time, with which a rollback compares its keys.
         authorities: The cluster's CA bundles, by which a run recognizes a worker that it reaches later.
         findings: The results of the preflight checks.
         lost: What the run will lose, such as data or redundancy, in sentences for the operator.
@@ -438,6 +440,7 @@ class Plan(Frozen):
     facts: tuple[MasterFacts, ...] = ()
     overrides: tuple[str, ...] = ()
     host_keys: dict[str, str] = Field(default_factory=dict)
+    key_fingerprints: dict[str, tuple[KeyFingerprint, ...]] = Field(default_factory=dict)
     authorities: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
     lost: tuple[str, ...] = ()

@@ -123,7 +123,7 @@ def _check_keys(state: BackupState, latest: StoredBackup) -> Iterator[Problem]:
     recorded = latest.metadata.encryption_keys
     missing = missing_keys(latest, state.facts.values())
     if recorded and recorded[0] in missing:
-        what = f"an API server lacks the encryption key of {latest.file}: {recorded[0]}"
+        what = f"an API server lacks, or has replaced, the encryption key of {latest.file}: {recorded[0]}"
         yield Problem(Level.CRITICAL, "", what, take_backup(state))
     elif missing:
         what = f"an API server lacks encryption keys that {latest.file} may need: {join_names(missing)}"

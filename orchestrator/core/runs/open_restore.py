@@ -35,5 +35,5 @@ def advise_other_snapshot(plan: Plan, records: RecordsByHost, take_over: NextSte
     phase = plan.phases[min(next_phase(plan, records), len(plan.phases) - 1)]
     undo = fallback_command(plan, phase.name)
     if undo.command == "abort":  # unlike a takeover, it keeps every way back
-        return f"to restore your snapshot, first abort that run, or restore with --take-over {plan.run}", undo
+        return f"to restore your snapshot, first abort that run, or use --take-over {plan.run}", undo
     return f"that run can no longer be aborted; to restore your snapshot, use --take-over {plan.run}", take_over

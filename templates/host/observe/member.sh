@@ -5,8 +5,8 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
-{% include "host/lib/kubernetes/encryption_keys.sh" %}
-if [ -r "$encryption" ]; then fact encryption_keys encryption_keys "$encryption"; fi
+{% include "host/lib/facts/encryption_facts.sh" %}
+encryption_facts "$encryption"
 [ -n "$peer_url" ] || exit 0
 version=$(query_peer /version)
 [ -n "$version" ] || exit 0

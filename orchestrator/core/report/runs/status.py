@@ -20,6 +20,7 @@ from orchestrator.core.report.plan.parking import parked_entries
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost
+from orchestrator.core.runs.open_restore import describe_run_snapshot
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
@@ -248,6 +249,7 @@ class RunStatus(Suggesting):
             plan_sha256=plan.sha256,
             is_open=summary.is_open,
             sentence=summary.sentence,
+            snapshot=describe_run_snapshot(plan),
             ways=tuple(
                 SuggestedCommand(command=choice.step.command, meaning=choice.meaning) for choice in summary.choices
             ),
@@ -302,6 +304,7 @@ class StatusDocument(Document):
     Attributes:
         is_open: Whether the run still has work to do.
         sentence: A summary in one sentence.
+        snapshot: The location and the date of what a restore restores, in words.
         ways: The commands that the operator can run next, each with an explanation.
         undone_by: The run that has undone this one, if any.
         silent: The unreachable hosts.
@@ -317,6 +320,7 @@ class StatusDocument(Document):
     plan_sha256: str
     is_open: bool
     sentence: str
+    snapshot: str | None = None
     ways: tuple[SuggestedCommand, ...]
     undone_by: str
     silent: tuple[str, ...]
