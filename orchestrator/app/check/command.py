@@ -22,6 +22,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_directories, query_schedules
@@ -37,7 +38,7 @@ from orchestrator.core.model.finding import Finding, sort_findings
 from orchestrator.core.model.outcome import Failure
 from orchestrator.core.report.check.result import CheckResult, blocker_error, health_error
 from orchestrator.core.timeouts import reading_s
-from orchestrator.engine.observe import Observation
+from orchestrator.engine.observe import Observation, suggest_new_host_key
 from orchestrator.errors import OrchestratorError
 
 
@@ -73,6 +74,8 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     )
     observation = preflight.observation
     if source and scan:
+        objects = await check_objects(cluster, scan, observation.facts_by_host)
+        preflight = preflight.with_findings(objects, request.overrides)
         observations = first_observations(cluster, observation, source.address, scan.versions(source.metadata))
         observations = replace(observations, snapshot_facts=scan.facts)
     else:
@@ -114,6 +117,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
             session.reporter.note(f"no evidence was gathered: {evidence.reason}")
         else:
             diagnosis = replace(diagnosis, evidence=evidence)
+    diagnosis = replace(diagnosis, next_step=diagnosis.next_step or suggest_new_host_key(observation.unreachable))
     diagnosis, schedule_findings = await advise_on_schedule(cluster, observations, diagnosis)
     findings += schedule_findings
     return CheckResult(

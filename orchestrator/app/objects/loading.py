@@ -9,6 +9,7 @@ from functools import partial
 from orchestrator.app.objects.kept_snapshot import KeptSnapshot, Perishable, find_deleted, kept_path
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.undo_source import ActionRequest, load_undo
+from orchestrator.app.objects.wal_ancestors import with_ancestors
 from orchestrator.app.replay.without_backup import (
     HistoryRequest,
     read_own_history,
@@ -80,7 +81,8 @@ async def _load_history(
     request: HistoryRequest, selection: RecoveryRequest, keys: KeySource, session: Session
 ) -> LoadedObjects:
     present = await take_present_snapshot(await session.cluster(needs=()), session.new_spool())
-    snapshot, revisions, kube_system, recreated = await reconstruct_objects(request, present, keys, session)
+    found = await reconstruct_objects(request, present, keys, session, with_ancestors)
+    snapshot, revisions, kube_system, recreated = found
     target = kept_path(session.inventory.cluster, str(sorted(set(revisions))), kube_system)
     perishable = Perishable(snapshot.path, target, partial(find_deleted, snapshot.path, present, keys.known))
     snapshot = replace(snapshot, path=perishable.best)

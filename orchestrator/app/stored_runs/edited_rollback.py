@@ -47,10 +47,12 @@ from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.key_trial import key_blockers
 from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.stored_data import OLD_DATA_NAME
 from orchestrator.core.leaders.protection import check_leaders
 from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications, RestoredObjects, holds_back_jobs, needs_copy
@@ -102,6 +104,8 @@ def _mounted(uses: Sequence[DiskUse]) -> set[CsiDisk]:
 @dataclass(frozen=True)
 class _PreparedRollback(PreparedRestore):
     restore: Plan
+
+    data_name = OLD_DATA_NAME
 
     @property
     def rolled_back(self) -> RestoredObjects:
@@ -269,6 +273,9 @@ async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, ma
     plain = request.plain
     source = await _salvage(request.target.plan.run, session, None if need.for_data else max_bytes)
     checked = await examine_restore(await _prepare(request, source, session), cluster)
+    if unreadable := key_blockers(checked.preflight.findings):  # the plain rollback would start on the same data
+        findings = tuple(apply_overrides(finding, request.overrides) for finding in unreadable)
+        return replace(_unprotected(plain, Applications(), unreadable[0].what), findings=findings)
     forecast = await forecast_checked(checked, session)
     effects = forecast.effects
     if effects.parking is None:

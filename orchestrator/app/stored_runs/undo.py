@@ -21,7 +21,7 @@ from orchestrator.app.runs.history import lookup_run, require_run
 from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
-from orchestrator.app.runs.stored_data import read_all_stored_data
+from orchestrator.app.runs.stored_data import read_old_data
 from orchestrator.app.salvage.kept_files import FinishRun, describe_salvaged
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
@@ -333,7 +333,7 @@ async def _check_start(undo: Plan, loaded: LoadedRun, facts_by_host: Mapping[str
     facts_by_host = with_planned_paths(facts_by_host, undone)
     names = (host.name for host in cluster.inventory.hosts_to_stop)
     starting = {name: facts_by_host[name] for name in names if name not in undone.rebuilt_hosts}
-    data_by_host = await read_all_stored_data(cluster, starting, "the data from before the restore", kept_by=undone.run)
+    data_by_host = await read_old_data(cluster, starting, undone)
     if undo.kind is PlanKind.ABORT:
         return tuple(check_abort(undone, starting, data_by_host))
     return (*check_all_can_start(starting, data_by_host), *check_returning_manifests(undone, starting))

@@ -2,24 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
-from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
+from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, key_fingerprints, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.kubernetes.registry import api_resource
 
 
 def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the API servers have different encryption keys under the same key name."""
     hosts_by_key: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, facts in servers.items():
-        rules = facts.member.trust.encryption or ()
-        for name in {name for rule in rules for name in rule.keys}:
-            fingerprints = frozenset(rule.keys[name] for rule in rules if name in rule.keys)
+        keys = key_fingerprints(facts.member.trust.encryption)
+        for name in {each.key for each in keys}:
+            fingerprints = frozenset(each.fingerprint for each in keys if each.key == name)
             hosts_by_key.setdefault(name, {}).setdefault(fingerprints, []).append(host)
     for name, groups in sorted(hosts_by_key.items()):
         if len(groups) > 1:
@@ -48,13 +48,7 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
-        group, _, name = api_resource(resource).partition("/")
-        available = (
-            decryption_keys(rules or (), group, name)
-            if name
-            else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
-        )
-        for key in set(keys) - available:
+        for key in set(keys) - decryption_keys(rules or (), resource):
             missing.setdefault(key, []).append(resource)
     # A member's database is searched as a whole, with its former revisions and free pages.
     doubt = "" if data.is_snapshot else "; if all those objects were rewritten since: --override encryption-key"
@@ -69,3 +63,47 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         what = f"its API server lacks encryption keys of {data.name}: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
         yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy + doubt, can_override=True)
+    yield from _check_fingerprints(facts, data)
+
+
+def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
+    used = {key for keys in (data.stored_with or {}).values() for key in keys}
+    needed = [each for each in data.served_with if each.key in used]
+    current = key_fingerprints(facts.member.trust.encryption)
+    if replaced := replaced_keys(needed, current):
+        what = f"its key {printable(join_names(replaced))} has been replaced since it served {data.name}"
+        remedy = (
+            "in the encryption configuration of every master, list two keys of that name: first the earlier one, "
+            "then the current one; if the current one wrote that data: --override encryption-key"
+        )
+        yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy, can_override=True)
+    elif ambiguous := _ambiguous_cbc_keys(facts) & {each.key for each in needed}:
+        what = f"which of its keys named {printable(join_names(sorted(ambiguous)))} wrote {data.name}"
+        remedy = "list that one first on every master, or the API server cannot read one object in 256"
+        yield unchecked(Check.ENCRYPTION_KEY, facts.host, what, remedy)
+
+
+def _ambiguous_cbc_keys(facts: HostFacts) -> set[str]:
+    """Return the names whose keys must be in the right order; see ``KeyFault.GARBLED``."""
+    names = set()
+    for rule in facts.member.trust.encryption or ():
+        for name, fingerprints in rule.keys.items():
+            if name.startswith("aescbc ") and len(set(fingerprints)) > 1:
+                names.add(name)
+    return names
+
+
+def record_keys(facts_by_host: Mapping[str, HostFacts]) -> dict[str, tuple[KeyFingerprint, ...]]:
+    """Return the keys of each host that has any, for a plan."""
+    found = {host: key_fingerprints(facts.member.trust.encryption) for host, facts in facts_by_host.items()}
+    return {host: keys for host, keys in found.items() if keys}
+
+
+def describe_changed_keys(
+    planned: Mapping[str, Sequence[KeyFingerprint]], facts_by_host: Mapping[str, HostFacts]
+) -> Iterator[str]:
+    """Say why the trial of a saved plan no longer holds. The checks of names cover an ordinary rotation."""
+    for host, current in record_keys(facts_by_host).items():
+        if replaced := replaced_keys(planned.get(host, ()), current):
+            yield f"{host}: the encryption key {printable(join_names(replaced))} changed"

@@ -7,11 +7,15 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.encryption import IDENTITY
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import to_int
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import Minor, minor_version, newest_version, split_version
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import parse_key
+
+SNAPSHOT_NAME = "the snapshot"
+OLD_DATA_NAME = "the data from before the restore"
 
 _VERSION = re.compile(r"Version([0-9.]{3,9})")
 _STORED = re.compile(r"^stored ([!-~]{1,600}) (k8s[ -~]{0,300})$", re.MULTILINE)
@@ -28,6 +32,7 @@ class StoredData:
         stored_with: The encryption keys of each resource, as in ``SnapshotFacts``.
         downgrade_to: The target of a downgrade, if one is in progress.
         is_snapshot: Whether it is restored with a new WAL. etcd is stricter about a WAL that it has to replay.
+        served_with: The keys that an API server had when it last served this data, as far as they are known.
     """
 
     name: str
@@ -37,11 +42,12 @@ class StoredData:
     kubernetes_version: str | None = None
     downgrade_to: Minor | None = None
     is_snapshot: bool = False
+    served_with: tuple[KeyFingerprint, ...] = ()
 
 
 def snapshot_data(snapshot: SnapshotFacts) -> StoredData:
     return StoredData(
-        "the snapshot",
+        SNAPSHOT_NAME,
         etcd_version=newest_version(snapshot.cluster_version, snapshot.storage_version),
         size_bytes=snapshot.size_bytes,
         stored_with=snapshot.stored_with or {"secrets": snapshot.secret_keys},  # older plans have only `secret_keys`
