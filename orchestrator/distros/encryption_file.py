@@ -19,8 +19,7 @@ def read_encryption_rules(text: str) -> tuple[EncryptionRule, ...] | None:
     try:
         document = next(read_documents(text))
         return tuple(
-            EncryptionRule(tuple(entry["resources"]), dict(_keys(entry["providers"])))
-            for entry in document["resources"]
+            EncryptionRule.of(entry["resources"], _keys(entry["providers"])) for entry in document["resources"]
         )
     except (StopIteration, ValueError, LookupError, TypeError, AttributeError):
         return None

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from base64 import b64decode
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -20,6 +20,7 @@ from nacl.secret import SecretBox
 
 from orchestrator.adapters.config.text_file import decode_text
 from orchestrator.adapters.config.yaml import read_yaml
+from orchestrator.core.checks.key_trial import KeyFault
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import (
     CBOR_PREFIX,
@@ -40,14 +41,21 @@ class DecryptionError(ObjectError):
 
 @dataclass(frozen=True, slots=True)
 class EncryptionKey:
+    """``resources`` has the patterns of the configuration's entry that lists the key."""
+
     provider: str
     name: str
     secret: bytes = field(repr=False)
+    resources: tuple[str, ...] = ()
 
     @property
     def prefix(self) -> bytes:
         """The prefix of every etcd value that was encrypted with this key."""
         return ENCRYPTED_PREFIX + f"{self.provider}:v1:{self.name}:".encode()
+
+    def open(self, value: bytes, etcd_key: bytes) -> bytes:
+        """Return the plaintext of a value with this key's prefix, or empty bytes if the cipher rejects it."""
+        return _DECRYPTORS[self.provider](self.secret, value[len(self.prefix) :], etcd_key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +85,7 @@ class EncryptionKeys:
             )
         candidates = [key for key in self.keys if value.startswith(key.prefix)]
         for key in candidates:  # another resource or another master may use the same name for a different key
-            plaintext = _DECRYPTORS[key.provider](key.secret, value[len(key.prefix) :], etcd_key)
+            plaintext = key.open(value, etcd_key)
             if _is_object(plaintext):
                 return plaintext
         reason = self.source
@@ -110,7 +118,9 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
     configuration: Any = document.data
     try:
         keys = tuple(
-            EncryptionKey(name, str(key["name"]), b64decode(key["secret"]))
+            EncryptionKey(
+                name, str(key["name"]), b64decode(key["secret"]), tuple(map(str, rule.get("resources") or ()))
+            )
             for rule in configuration["resources"]
             for provider in rule["providers"]
             for name in _DECRYPTORS
@@ -121,6 +131,21 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
             f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
         ) from None
     return EncryptionKeys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
+
+
+def find_fault(keys: Iterable[EncryptionKey], value: bytes, etcd_key: bytes) -> KeyFault | None:
+    """Return why an API server with these keys cannot read an encrypted value, or None if it can.
+
+    It tries the keys of the value's name in their order, and takes the first result that the cipher does not reject
+    (`prefixTransformers` in pkg/storage/value/transformer.go).
+    """
+    results = [key.open(value, etcd_key) for key in keys if value.startswith(key.prefix)]
+    if not results:
+        return KeyFault.MISSING
+    if not any(map(_is_object, results)):
+        return KeyFault.REPLACED
+    accepted = next(result for result in results if result)
+    return None if _is_object(accepted) else KeyFault.GARBLED
 
 
 def _is_object(plaintext: bytes) -> bool:

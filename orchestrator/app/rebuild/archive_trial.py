@@ -11,11 +11,11 @@ from pathlib import Path
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.age import require_identity
-from orchestrator.app.rebuild.encrypted_values import EncryptedValues
 from orchestrator.app.rebuild.move import examine_lost_cluster, find_stranded_volumes
 from orchestrator.app.rebuild.preparation import adopt_archive
 from orchestrator.app.rebuild.webhooks import propose_pass
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.key_trial import EncryptedValues, try_archived_keys
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
@@ -93,8 +93,8 @@ def _complete(inventory: Inventory, archive: Archive) -> Inventory:
 
 async def _check(source: ReadableSnapshot, archive: Archive, cluster: Cluster) -> RebuildTrial:
     adopt_archive(cluster, archive)
-    encrypted = EncryptedValues()
-    scan = await scan_snapshot(cluster, source.path, frozenset({Check.UNHASHED}), encrypted)
+    scan = await scan_snapshot(cluster, source.path, frozenset({Check.UNHASHED}))
+    encrypted = EncryptedValues.of(scan.parsed.keys, scan.contents.prefix)
     lost, objects = await examine_lost_cluster(cluster, archive, scan)
     obstacle = _find_obstacle(lost)
     hosts = [host for host in cluster.inventory.hosts_to_stop if host.name in archive.files]
@@ -146,7 +146,7 @@ def _check_files(
             yield from check_archived_needs(name, find_needs(archived.host, archive.files[name], archived.issued))
         path = facts_by_host[name].api.encryption
         if configuration := archived.tree.content(path):
-            yield from encrypted.check_keys(name, configuration, path)
+            yield from try_archived_keys(encrypted, name, configuration, path)
 
 
 def _check_against_snapshot(

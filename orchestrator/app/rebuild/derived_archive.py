@@ -29,17 +29,16 @@ from orchestrator.distros.encryption_file import has_encryption_keys
 from orchestrator.distros.join.kubeadm_facts import lookup
 from orchestrator.distros.rebuild.derived_files import derive_files
 from orchestrator.errors import RefusedError, UsageError
-from orchestrator.etcd.live import KeyConsumer
 from orchestrator.kubernetes.mirror_pods import read_mirror_pod
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.reasons import reason_for
 
 
 async def derive_archive(
-    cluster: Cluster, source: ReadableSnapshot, overrides: frozenset[str], *others: KeyConsumer
+    cluster: Cluster, source: ReadableSnapshot, overrides: frozenset[str]
 ) -> tuple[Archive, SnapshotScan, Iterable[Finding]]:
     """Read the snapshot again if its settings may need the copy's encryption keys. Raises RefusedError."""
-    scan = await scan_snapshot(cluster, source.path, overrides, *others)
+    scan = await scan_snapshot(cluster, source.path, overrides)
     copy, has_snapshots_ca = _choose_copy(source.address, scan, cluster)
     cluster.archived_keys = _encryption_files(copy)
     if cluster.archived_keys and any(use.resource != "secrets" for use in scan.contents.encryption):

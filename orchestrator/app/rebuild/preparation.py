@@ -12,12 +12,12 @@ from pathlib import Path
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.put_back.host_files import compare_hosts, refuse_all, require_own_archive
 from orchestrator.app.rebuild.derived_archive import derive_archive, open_planned_archive, underivable_error
-from orchestrator.app.rebuild.encrypted_values import EncryptedValues
 from orchestrator.app.rebuild.move import check_provider_ids, plan_move, refuse_returned_cluster
 from orchestrator.app.rebuild.run import planned_outfit
 from orchestrator.app.rebuild.webhooks import pass_webhooks
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.key_trial import EncryptedValues, try_archived_keys
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
@@ -80,7 +80,7 @@ class HostsToRebuild:
                 yield from check_bare_machine(facts, self.needs[name], self.machines[name])
             yield from check_balancer_units(name, self.needs[name])
             if configuration := archived.tree.content(facts.api.encryption):
-                yield from self.encrypted.check_keys(name, configuration, facts.api.encryption)
+                yield from try_archived_keys(self.encrypted, name, configuration, facts.api.encryption)
 
     def plan(self, restore: RestorePlanner) -> tuple[tuple[Phase, ...], Rebuild]:
         planner = RebuildPlanner(
@@ -100,18 +100,18 @@ async def prepare_rebuild(
     cluster: Cluster, source: ReadableSnapshot, identity: Path | None, overrides: frozenset[str]
 ) -> tuple[SnapshotScan, HostsToRebuild]:
     """Open the snapshot's archive, and read the snapshot with its keys. Raises OrchestratorError."""
-    encrypted = EncryptedValues()
     try:
         archive = await find_archive(source, identity, cluster)
     except NoArchiveError:
-        archive, scan, findings = await derive_archive(cluster, source, overrides, encrypted)
+        archive, scan, findings = await derive_archive(cluster, source, overrides)
     else:
         adopt_archive(cluster, archive)
-        scan = await scan_snapshot(cluster, source.path, overrides, encrypted)
+        scan = await scan_snapshot(cluster, source.path, overrides)
         findings = ()
     present = await _observe(cluster)
     outfit = await choose_outfit(cluster, archive, scan, present)
     outfit = replace(outfit, findings=(*findings, *outfit.findings))
+    encrypted = EncryptedValues.of(scan.parsed.keys, scan.contents.prefix)
     prepared = await _prepare(cluster, archive, outfit, present, encrypted, overrides)
     return scan, replace(prepared, outfit=await pass_webhooks(cluster, scan, outfit, prepared.changes))
 
@@ -152,7 +152,8 @@ async def planned_files(cluster: Cluster, plan: Plan, identity: Path | None) -> 
     adopt_archive(cluster, archive)
     present = await _observe(cluster)
     overrides = frozenset(plan.overrides)
-    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, EncryptedValues(), overrides)
+    tried_already = EncryptedValues("")
+    prepared = await _prepare(cluster, archive, planned_outfit(plan, archive), present, tried_already, overrides)
     current = {name: (change.archive.sha256, change.paths) for name, change in prepared.changes.items()}
     planned = {name: (host.sha256, host.paths) for name, host in plan.rebuilt_hosts.items()}
     # A plan that has already run is refused later, with a message that says so.

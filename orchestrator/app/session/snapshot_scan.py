@@ -15,7 +15,6 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
@@ -48,7 +47,7 @@ class SnapshotScan:
         return replace(own, kubernetes=own.kubernetes or recorded_kubernetes_versions(metadata, self.facts))
 
 
-async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str], *others: KeyConsumer) -> SnapshotScan:
+async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str]) -> SnapshotScan:
     """Read a snapshot file in one pass, showing progress. Raises UsageError or SnapshotError."""
     cluster.reporter.note(f"reading {path}")
     reader = ContentsReader()
@@ -60,7 +59,6 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str],
             reader,
             index,
             settings_reader,
-            *others,
             allow_unhashed=Check.UNHASHED in overrides,
             progress=progress,
         )

@@ -4,22 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys
+from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, key_fingerprints, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.kubernetes.registry import api_resource
 
 
 def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the API servers have different encryption keys under the same key name."""
     hosts_by_key: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, facts in servers.items():
-        rules = facts.member.trust.encryption or ()
-        for name in {name for rule in rules for name in rule.keys}:
-            fingerprints = frozenset(rule.keys[name] for rule in rules if name in rule.keys)
+        keys = key_fingerprints(facts.member.trust.encryption)
+        for name in {each.key for each in keys}:
+            fingerprints = frozenset(each.fingerprint for each in keys if each.key == name)
             hosts_by_key.setdefault(name, {}).setdefault(fingerprints, []).append(host)
     for name, groups in sorted(hosts_by_key.items()):
         if len(groups) > 1:
@@ -48,13 +47,7 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
-        group, _, name = api_resource(resource).partition("/")
-        available = (
-            decryption_keys(rules or (), group, name)
-            if name
-            else {IDENTITY}.union(*(rule.keys for rule in rules or ()))
-        )
-        for key in set(keys) - available:
+        for key in set(keys) - decryption_keys(rules or (), resource):
             missing.setdefault(key, []).append(resource)
     # A member's database is searched as a whole, with its former revisions and free pages.
     doubt = "" if data.is_snapshot else "; if all those objects were rewritten since: --override encryption-key"
@@ -69,3 +62,14 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         what = f"its API server lacks encryption keys of {data.name}: {printable(uses)}"
         remedy = "add them to the encryption configuration of every master, as additional keys for reading"
         yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy + doubt, can_override=True)
+    yield from _check_fingerprints(facts, data)
+
+
+def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
+    """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
+    used = {key for keys in (data.stored_with or {}).values() for key in keys}
+    needed = [each for each in data.served_with if each.key in used]
+    if replaced := replaced_keys(needed, key_fingerprints(facts.member.trust.encryption)):
+        what = f"its key {printable(join_names(replaced))} is not the one that last served {data.name}"
+        remedy = "list both keys under that name in the encryption configuration of every master, the earlier one first"
+        yield block(Check.ENCRYPTION_KEY, facts.host, what, remedy, can_override=True)

@@ -5,9 +5,13 @@ Source: k8s.io/apiserver, pkg/server/options/encryptionconfig/config.go.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
+from typing import Protocol, TypeVar
+
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
+from orchestrator.kubernetes.registry import api_resource
 
 IDENTITY = "identity"
 """The provider that reads objects which are not encrypted."""
@@ -20,12 +24,22 @@ class EncryptionRule:
 
     Attributes:
         resources: The patterns of the resources that the entry covers.
-        keys: The fingerprint of each key, by `PROVIDER NAME`. The fingerprint is empty if the provider has no local
-            key.
+        keys: The fingerprints of the keys, by `PROVIDER NAME`. Several keys may share a name, and `identity` and `kms`
+            have no local key.
     """
 
     resources: tuple[str, ...]
-    keys: Mapping[str, str]
+    keys: Mapping[str, tuple[str, ...]]
+
+    @classmethod
+    def of(cls, resources: Iterable[str], keys: Iterable[tuple[str, str]]) -> EncryptionRule:
+        """``keys`` has each name with its fingerprint, which is empty if there is no local key."""
+        fingerprints: dict[str, tuple[str, ...]] = {}
+        for name, fingerprint in keys:
+            fingerprints.setdefault(name, ())
+            if fingerprint:
+                fingerprints[name] += (fingerprint,)
+        return cls(tuple(resources), fingerprints)
 
 
 def parse_rules(text: str) -> tuple[EncryptionRule, ...] | None:
@@ -53,26 +67,56 @@ def parse_rules(text: str) -> tuple[EncryptionRule, ...] | None:
     resources = [names for names in resources if names]  # the outer list is called `resources`, too
     if not resources or len(resources) != len(providers) or not all(providers):
         return None
-    return tuple(
-        EncryptionRule(tuple(names), _fingerprints(entry)) for names, entry in zip(resources, providers, strict=True)
-    )
+    return tuple(EncryptionRule.of(names, _keys(entry)) for names, entry in zip(resources, providers, strict=True))
 
 
-def _fingerprints(providers: Iterable[tuple[str, list[str], list[str]]]) -> dict[str, str]:
-    return {
-        f"{provider} {name}".strip(): secret
-        for provider, names, secrets in providers
-        for name, secret in zip_longest(names or [""], secrets, fillvalue="")
-    }
+def _keys(providers: Iterable[tuple[str, list[str], list[str]]]) -> Iterator[tuple[str, str]]:
+    for provider, names, secrets in providers:
+        for name, secret in zip_longest(names or [""], secrets, fillvalue=""):
+            yield f"{provider} {name}".strip(), secret
 
 
-def decryption_keys(rules: Iterable[EncryptionRule], group: str, resource: str) -> set[str]:
-    """Return `PROVIDER NAME` of each key with which the API server can read a resource.
+class _ForResources(Protocol):
+    @property
+    def resources(self) -> tuple[str, ...]: ...
 
-    Only the rules with the most specific pattern that matches the resource apply.
+
+_Entry = TypeVar("_Entry", bound=_ForResources)
+
+
+def covering(entries: Sequence[_Entry], resource: str) -> list[_Entry]:
+    """Return the rules or keys with the most specific pattern for the ``resource`` of an ``ObjectKey``.
+
+    If no known API serves the resource, any of them may apply.
     """
-    rules = tuple(rules)
-    for pattern in (f"{resource}.{group}".rstrip("."), f"*.{group}", "*.*"):
-        if matching := [rule for rule in rules if pattern in rule.resources]:
-            return {key for rule in matching for key in rule.keys}
-    return {IDENTITY}
+    group, _, name = api_resource(resource).partition("/")
+    if not name:
+        return list(entries)
+    for pattern in (f"{name}.{group}".rstrip("."), f"*.{group}", "*.*"):
+        if matching := [entry for entry in entries if pattern in entry.resources]:
+            return matching
+    return []
+
+
+def decryption_keys(rules: Sequence[EncryptionRule], resource: str) -> set[str]:
+    """Return `PROVIDER NAME` of each key with which the API server can read a resource."""
+    applying = covering(rules, resource)
+    names = {key for rule in applying for key in rule.keys}
+    if not applying or not api_resource(resource):
+        names.add(IDENTITY)
+    return names
+
+
+def key_fingerprints(rules: Iterable[EncryptionRule] | None) -> tuple[KeyFingerprint, ...]:
+    """Return the local keys, in the order of the configuration."""
+    found = []
+    for rule in rules or ():
+        for name, fingerprints in rule.keys.items():
+            found += [KeyFingerprint(key=name, fingerprint=fingerprint) for fingerprint in fingerprints]
+    return tuple(dict.fromkeys(found))
+
+
+def replaced_keys(earlier: Iterable[KeyFingerprint], current: Collection[KeyFingerprint]) -> list[str]:
+    """Return the names that are still in use, but no longer for the ``earlier`` key."""
+    names = {each.key for each in current}
+    return sorted({each.key for each in earlier if each.key in names and each not in current})

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.encryption import IDENTITY
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import to_int
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import Minor, minor_version, newest_version, split_version
@@ -28,6 +29,7 @@ class StoredData:
         stored_with: The encryption keys of each resource, as in ``SnapshotFacts``.
         downgrade_to: The target of a downgrade, if one is in progress.
         is_snapshot: Whether it is restored with a new WAL. etcd is stricter about a WAL that it has to replay.
+        served_with: The keys that an API server had when it last served this data, as far as they are known.
     """
 
     name: str
@@ -37,6 +39,7 @@ class StoredData:
     kubernetes_version: str | None = None
     downgrade_to: Minor | None = None
     is_snapshot: bool = False
+    served_with: tuple[KeyFingerprint, ...] = ()
 
 
 def snapshot_data(snapshot: SnapshotFacts) -> StoredData:

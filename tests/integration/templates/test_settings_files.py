@@ -39,7 +39,7 @@ def test_encryption_rules_are_read_without_their_keys(host):
     assert parsed == [parsed[0]] * len(SERIALIZERS)
     assert (first.resources, list(first.keys)) == (("secrets", "*.example.com"), ["aescbc a", "aescbc b"])
     assert len(set(first.keys.values())) == 2
-    assert (second.resources, dict(second.keys)) == (("*.*",), {"kms vault": "", "identity": ""})
+    assert (second.resources, dict(second.keys)) == (("*.*",), {"kms vault": (), "identity": ()})
 
 
 def test_configuration_of_an_etcd_pod_is_found_behind_its_mount(host):

@@ -209,7 +209,7 @@ def test_a_configured_master_must_fit_its_peers():
 def test_a_configured_master_needs_its_peers_keys(resource):
     def with_keys(*names):
         facts = master(1)
-        rule = EncryptionRule((resource,), dict.fromkeys(names, ""))
+        rule = EncryptionRule((resource,), dict.fromkeys(names, ()))
         return altered(facts, trust=replace(facts.member.trust, encryption=(rule,)))
 
     peer = with_keys("aescbc new", "aescbc old")

@@ -12,9 +12,11 @@ from orchestrator.core.checks.returning_files import (
     check_returning_manifests,
 )
 from orchestrator.core.checks.start import check_can_start
+from orchestrator.core.hosts.encryption import key_fingerprints
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.hosts.trust import StartRequirements, Trust
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.settings import ManifestChange, Origin, PlannedSettings
 from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.support.builders import altered, masters, plan
@@ -37,6 +39,9 @@ NEWER = {"master-1": replace(DATA, etcd_version=(3, 6))}
         ({"etcd_version": (3, 6)}, ["refused-version"]),
         ({"size_bytes": 3 << 30}, ["quota"]),
         ({"stored_with": {"secrets": ("aescbc c",)}}, ["encryption-key"]),
+        ({"served_with": key_fingerprints(read_encryption_rules(KEYS))}, []),
+        ({"served_with": (KeyFingerprint(key="aescbc a", fingerprint="other"),)}, ["encryption-key"]),
+        ({"served_with": (KeyFingerprint(key="aescbc unused", fingerprint="other"),)}, []),
         ({"kubernetes_version": "1.34.0"}, ["kubernetes-version"]),
     ],
 )

@@ -35,7 +35,7 @@ def findings(facts, name, method=RestoreMethod("aided"), **snapshot):  # noqa: B
 
 
 def encrypting(*resources, **keys):
-    rule = EncryptionRule(resources, {name.replace("_", " "): value for name, value in keys.items()})
+    rule = EncryptionRule(resources, {name.replace("_", " "): (value,) for name, value in keys.items()})
     return {"encryption": "/enc.yaml", "trust": Trust(encryption=(rule,))}
 
 
@@ -83,9 +83,9 @@ def test_api_servers_must_be_able_to_decrypt_every_resource(stored_with, message
 
 
 def test_most_specific_resource_pattern_wins():
-    rules = [EncryptionRule((pattern,), {pattern: ""}) for pattern in ("events", "*.", "*.apps", "*.*")]
-    resources = (("", "events"), ("", "pods"), ("apps", "deployments"), ("batch", "jobs"))
-    assert [decryption_keys(rules, *resource) for resource in resources] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
+    rules = [EncryptionRule((pattern,), {pattern: ()}) for pattern in ("events", "*.", "*.apps", "*.*")]
+    resources = ("events", "pods", "deployments", "jobs")
+    assert [decryption_keys(rules, resource) for resource in resources] == [{"events"}, {"*."}, {"*.apps"}, {"*.*"}]
 
 
 def test_different_keys_under_one_name_block():

@@ -1,0 +1,69 @@
+"""Try encryption keys on every live value of some data. Keys and plaintext stay in memory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from orchestrator.adapters.objects.at_rest import EncryptionKey, EncryptionKeys, find_fault, parse_keys
+from orchestrator.core.checks.key_trial import UnreadableObject, check_archived_keys, untried_kms
+from orchestrator.core.hosts.encryption import covering
+from orchestrator.core.model.finding import Finding
+from orchestrator.etcd.keyspace import Keyspace
+from orchestrator.etcd.live import feed_live_keys, read_value
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, encryption_key_name
+from orchestrator.kubernetes.registry import parse_key
+
+_KMS_PREFIX = ENCRYPTED_PREFIX + b"kms:"
+
+
+class EncryptedValues:
+    """The encrypted objects under an API server's ``prefix``. Another cluster may share etcd, with other keys.
+
+    ``has_kms`` says that some objects cannot be tried, because only their KMS provider has the key.
+    """
+
+    def __init__(self, prefix: str) -> None:
+        self.has_kms = False
+        self._prefix = prefix.rstrip("/").encode() + b"/"
+        self._pairs: dict[bytes, memoryview] = {}
+        self._results: dict[tuple[EncryptionKey, ...], tuple[UnreadableObject, ...]] = {}
+
+    @classmethod
+    def of(cls, keyspace: Keyspace, prefix: str) -> EncryptedValues:
+        values = cls(prefix)
+        feed_live_keys(keyspace, values)
+        return values
+
+    def add(self, user_key: bytes, pair: memoryview, _mod_revision: int) -> None:
+        if not user_key.startswith(self._prefix):
+            return
+        value = read_value(pair)
+        if value.startswith(_KMS_PREFIX):
+            self.has_kms = True
+        elif value.startswith(ENCRYPTED_PREFIX):
+            self._pairs[user_key] = pair
+
+    def unreadable_with(self, configuration: EncryptionKeys) -> tuple[UnreadableObject, ...]:
+        """Return the objects that an API server with this configuration cannot read."""
+        keys = configuration.keys
+        if keys not in self._results:  # masters usually have the same keys
+            self._results[keys] = tuple(self._try(keys))
+        return self._results[keys]
+
+    def _try(self, keys: tuple[EncryptionKey, ...]) -> Iterator[UnreadableObject]:
+        keys_by_resource: dict[str, list[EncryptionKey]] = {}
+        for path, pair in self._pairs.items():
+            resource = parse_key(self._prefix, path).resource
+            if resource not in keys_by_resource:
+                keys_by_resource[resource] = covering(keys, resource)
+            value = read_value(pair)
+            if fault := find_fault(keys_by_resource[resource], value, path):
+                yield UnreadableObject(path, " ".join(encryption_key_name(value) or ()), fault)
+
+
+def try_archived_keys(values: EncryptedValues, host: str, configuration: bytes, path: str) -> Iterator[Finding]:
+    """Check the encryption configuration that ``host`` gets at ``path``. Raises UsageError if it is invalid."""
+    if values.has_kms:
+        yield untried_kms(host)
+    keys = parse_keys(configuration, f"the archive's {path}")
+    yield from check_archived_keys(host, path, values.unreadable_with(keys))
