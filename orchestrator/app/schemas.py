@@ -19,7 +19,6 @@ from orchestrator.core.report.backups.documents import (
     BackupDocument,
     BackupListDocument,
     BackupStatusDocument,
-    PutBackDocument,
     SalvageDocument,
     ScheduleDocument,
 )
@@ -32,6 +31,7 @@ from orchestrator.core.report.fleet import FleetDocument
 from orchestrator.core.report.init_result import InitDocument
 from orchestrator.core.report.objects.contents import DiffDocument, ObjectsDocument, ResourcesDocument
 from orchestrator.core.report.objects.recovery import RecoveryDocument
+from orchestrator.core.report.put_back import PutBackDocument
 from orchestrator.core.report.replay import ReplayDocument
 from orchestrator.core.report.runs.history import RunsDocument
 from orchestrator.core.report.runs.status import StatusDocument

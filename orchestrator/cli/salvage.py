@@ -54,7 +54,7 @@ def put_back(
     archive: Annotated[
         str,
         typer.Option(
-            "--from", metavar=options.LOCATION, help="Secrets archive, the backup that it belongs to, or its directory."
+            "--from", metavar=options.LOCATION, help="Secrets archive or its backup; `latest` or DIR/ for the newest."
         ),
     ],
     identity: options.Identity = None,
@@ -69,15 +69,16 @@ def put_back(
 ) -> None:
     """Restore the masters' certificates and keys from an archive.
 
-    Also restores their configuration files. First shows which files differ. Does not start or stop any service.
+    Also restores their manifests and configuration. Writes only what is missing, or what `check` finds to be the
+    fault, and first shows the files. Does not start or stop any service.
 
-    Example: orchestrator put-back -i cluster.yml --from prod-1.secrets.tar.age
+    Example: orchestrator put-back -i cluster.yml --from latest --identity backup-key.txt
     """
     from orchestrator.adapters.screen.backup_tables import print_put_back
     from orchestrator.app.put_back import command as putting_back
     from orchestrator.app.session.session import Session
     from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.report.backups.results import PutBackPlan
+    from orchestrator.core.report.put_back import PutBackPlan
 
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm, without=without

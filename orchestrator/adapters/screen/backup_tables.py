@@ -7,6 +7,7 @@ from rich.console import Console
 from orchestrator.adapters.screen.finding_tables import print_finding_rows
 from orchestrator.adapters.screen.layout import (
     print_lines,
+    print_next_command,
     print_pairs,
     print_preformatted,
     print_rows,
@@ -16,10 +17,10 @@ from orchestrator.adapters.screen.layout import (
 )
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.core.backups.foreign import describe_skipped
-from orchestrator.core.backups.host_changes import file_state_rows
-from orchestrator.core.report.backups.results import BackupList, PutBackPlan, ScheduleChange, backup_rows, wal_lines
+from orchestrator.core.report.backups.results import BackupList, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
 from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.put_back import PutBackPlan
 from orchestrator.core.text import printable
 
 
@@ -56,11 +57,14 @@ def print_schedule_change(console: Console, change: ScheduleChange, verbose: int
 
 
 def print_put_back(console: Console, planned: PutBackPlan) -> None:
-    print_rows(console, file_state_rows(planned.states, planned.not_in_archive))
-    if not planned.plan:
-        print_lines(console, ("nothing to write: every path matches the archive",))
-    elif planned.plan.findings:
-        print_finding_rows(console, planned.plan.findings)
+    if rows := list(planned.rows()):
+        print_rows(console, rows)
+        console.print()
+    print_lines(console, planned.sentences())
+    if planned.findings:
+        print_finding_rows(console, planned.findings)
+    if planned.next_step and not planned.error:
+        print_next_command(console, planned.render(planned.next_step))
 
 
 def print_fleet(console: Console, result: FleetResult) -> None:

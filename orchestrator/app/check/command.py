@@ -12,6 +12,7 @@ from orchestrator.app.diagnosis.gather import (
     find_unlisted_nodes,
     first_observations,
     investigate,
+    with_archives,
 )
 from orchestrator.app.session import checking
 from orchestrator.app.session.authorities import compare_ca, compare_live_ca, remember_authorities
@@ -94,6 +95,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         _compare_ca(cluster, observations, scan), find_unlisted_nodes(cluster, observations)
     )
     findings += other_ca + unlisted
+    observations = await with_archives(cluster, observations, findings)
     observations = await _prepare_advice(observations, diagnose(observations, findings), request, source, session)
     diagnosis = diagnose(observations, findings)
     restore = diagnosis.verdict.restore

@@ -50,7 +50,7 @@ async def gather_evidence(
         ask(cluster, queries.file_queries(traces), read_file_states),
         ask(cluster, queries.mirror_queries(traces), read_mirrored_pods),
     )
-    traces = replace(traces, files=files, mirrored=mirrored)
+    traces = replace(traces, files={**observations.files, **files}, mirrored=mirrored)
     has_cause = queries.has_confirmed_cause(diagnosis.state, diagnosis.verdict)
     if not has_cause and queries.needs_backup(traces):
         traces = await _with_backup(traces, session)

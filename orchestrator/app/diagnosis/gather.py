@@ -25,8 +25,10 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
+from orchestrator.core.diagnosis.file_faults import hosts_to_examine
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
+from orchestrator.core.diagnosis.observations.file_states import file_states_query, read_file_states
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
@@ -112,6 +114,8 @@ async def investigate(
         **await ask(cluster, queries.service_queries(observations, state), read_symptoms),
     }
     observations = replace(observations, symptoms=symptoms)
+    if reads_files:
+        observations = await _with_file_states(cluster, observations, hosts_to_examine(observations, state))
     is_etcd_healthy = len(state.serving) == len(observations.master_hosts)
     has_fault = any(service.fault for service in state.services)
     if reads_files and is_etcd_healthy and has_fault:
@@ -124,6 +128,24 @@ async def investigate(
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
     return observations
+
+
+async def _with_file_states(cluster: Cluster, observations: Observations, hosts: Sequence[str]) -> Observations:
+    scripts = {name: file_states_query(cluster.inventory.host(name), observations.facts[name]) for name in hosts}
+    return replace(observations, files=await ask(cluster, scripts, read_file_states))
+
+
+async def with_archives(cluster: Cluster, observations: Observations, findings: Sequence[Finding]) -> Observations:
+    """Look for secrets archives if files may be the fault."""
+    if observations.open_run or not (observations.files or assemble_state(observations, findings).file_faults):
+        return observations
+    from orchestrator.app.sources.newest_archives import find_archive_places
+
+    schedules = observations.schedules
+    if schedules is None:
+        schedules, _ = await query_schedules(cluster)
+    archives = await find_archive_places(cluster, schedules, observations.snapshot)
+    return replace(observations, schedules=schedules, archives=archives)
 
 
 async def _with_own_backups(
@@ -162,7 +184,8 @@ async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
     observations = await investigate(cluster, observations, backups_s=COMPARE_FILES_S)
     # What would block a restore depends on options that only `check` and `plan` have.
     findings = check_all(cluster.inventory, None, observations.facts, frozenset())
-    return diagnose(observations, [finding for finding in findings if finding.name in MEANINGS])
+    findings = tuple(finding for finding in findings if finding.name in MEANINGS)
+    return diagnose(await with_archives(cluster, observations, findings), findings)
 
 
 async def diagnose_for_plan(

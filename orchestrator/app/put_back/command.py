@@ -1,57 +1,46 @@
-"""The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`.
-
-This module also plans how to undo a put-back.
-"""
+"""The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
 from __future__ import annotations
 
-import asyncio
-import posixpath
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.adapters.stores.pki_copy import read_copy
+from orchestrator.app.diagnosis.gather import diagnose_control_plane
 from orchestrator.app.put_back.bundles import BundleRun
-from orchestrator.app.put_back.host_files import compare_hosts, refuse_all, require_own_archive
+from orchestrator.app.put_back.choice import ChosenFiles, DamagedCluster
+from orchestrator.app.put_back.fit import Fit, check_replaced_files
+from orchestrator.app.put_back.host_files import require_own_archive
+from orchestrator.app.put_back.source import ArchiveSource, find_earlier, open_source
+from orchestrator.app.put_back.units import refuse_running, suggest_start
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.runs.stored_data import read_all_stored_data
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
-from orchestrator.app.sources.archives import Archive, NoArchiveError, open_archive, own_copy_error
-from orchestrator.core.backups.host_changes import (
-    paths_to_write,
-)
-from orchestrator.core.backups.locations import LocalLocation
-from orchestrator.core.checks.returning_files import check_changed_settings, check_unread_settings
-from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.app.sources.archives import Archive
+from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.checks import blockers
+from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.inventory.host_commands import suggest_on_host
-from orchestrator.core.inventory.inventory import Host
-from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, apply_overrides, warn
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.plans.put_back import (
-    HostFileSet,
-    PutBackPlanner,
-    PutBackUndoPlanner,
-    control_plane_units,
-    written_paths,
-)
-from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups.results import PutBackPlan
+from orchestrator.core.plans.put_back import HostFileSet, PutBackPlanner
+from orchestrator.core.plans.put_back_files import Reason, in_writing_order
+from orchestrator.core.report.put_back import PutBackPlan
 from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.text import shell_line
-from orchestrator.distros.encryption_file import read_encryption_rules
-from orchestrator.errors import RefusedError, UnreachableError, UsageError, suggest_command, suggest_external
+from orchestrator.core.text import format_utc, join_names, printable, shell_line
+from orchestrator.errors import RefusedError, suggest_command, suggest_retry, suggest_variant
 
-_RUNNING_STATES = ("active", "activating", "reloading")
-
-ReadFile = Callable[[str, str], Awaitable[str | None]]
-"""Takes a host and a path, and returns the text that the file will have, or None if there is none."""
+_VETOES = {
+    Reason.PEER_DIFFERS: ("the archive's {paths} is not what {detail} uses", "copy it from {detail}"),
+    Reason.EXPIRED: ("the archive's certificate for {paths} has expired", "renew the master's own, which makes a key"),
+    Reason.OTHER_DATA: ("the archive's {paths} does not use the data in {detail}", "correct the manifest by hand"),
+}
+"""What to say if a faulty file stays, and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,178 +57,166 @@ class PutBackRequest:
 async def put_back(request: PutBackRequest, session: Session) -> CompletedRun | PutBackPlan:
     cluster = await session.cluster()
     planned = await plan_put_back(cluster, request.address, request.identity, request.overrides)
-    if request.dry_run or not planned.plan:
+    if request.dry_run and planned.plan:
+        return _as_dry_run(planned)
+    if planned.refusal or not planned.plan:
         return planned
     # The findings are printed with the plan, so the preview leaves them out.
-    request.preview(replace(planned, plan=planned.plan.model_copy(update={"findings": ()})))
+    request.preview(replace(planned, findings=(), next_step=None))
     await confirm_plan(session, planned.plan)
-    return await run_plan(cluster, planned.plan, Attempt(RunOptions(identity=request.identity), extension=BundleRun))
+    attempt = Attempt(RunOptions(identity=request.identity), extension=BundleRun)
+    completed = await run_plan(cluster, planned.plan, attempt)
+    return replace(completed, result=replace(completed.result, next_step=planned.next_step))
+
+
+def _as_dry_run(planned: PutBackPlan) -> PutBackPlan:
+    """A unit that must be stopped first is only a warning here, and its command precedes the real run."""
+    run = suggest_variant("put-back")
+    if planned.refusal is None or planned.refusal.next_step is None:
+        return replace(planned, next_step=run)
+    stop = planned.refusal.next_step
+    findings = (*planned.findings, warn(Check.FILES_DIFFER, "", planned.refusal.message, ""))
+    return replace(planned, findings=findings, refusal=None, next_step=replace(stop, then=(*stop.then[:-1], run)))
 
 
 async def plan_put_back(
     cluster: Cluster, address: str, identity: Path | None = None, overrides: frozenset[str] = frozenset()
 ) -> PutBackPlan:
-    """Plan to write the archived files that are missing or different on the masters, without changing anything.
+    """Choose the files to write from the archive at ``address``, without changing anything.
 
-    ``address`` is the location of the archive. Raises RefusedError if the archive is from another cluster, if the
-    control plane is running on a host whose files would change, or if it could not start on its data afterwards.
+    Raises RefusedError if the archive is from another cluster. Any later refusal is part of the result, so that the
+    operator sees the files too. The result's next step is what follows the run.
     """
-    archive = await _open_secrets(address, identity, cluster)
+    source = await open_source(address, identity, cluster)
+    archive = source.archive
     require_own_archive(cluster, archive)
     cluster.require_masters_connected()
     names = [host.name for host in cluster.inventory.hosts_to_stop]
     observation = await cluster.observe(names)
     refusals.refuse_locked(observation)
-    compared = await compare_hosts(cluster, archive, archive.files)
-    states = {each.host.name: each.states for each in compared}
-    differing = [each for each in compared if paths_to_write(each.states)]
-    changes = {each.host.name: each.change() for each in differing}
-    refuse_all(reason for each in differing for reason in each.obstacles())
-    _require_stopped(cluster, changes, observation.facts_by_host)
-    not_in_archive = tuple(name for name in names if name not in archive.files)
-    if not changes:
-        return PutBackPlan(states, not_in_archive)
-    found = await _check_archive(cluster, archive, observation.facts_by_host, changes)
-    findings = tuple(apply_overrides(finding, overrides) for finding in found)
-    refusals.refuse_blocked(findings)
+    cluster.reporter.note("looking for the fault")
+    diagnosis = await diagnose_control_plane(cluster)
+    damaged = DamagedCluster(cluster, {name: observation.facts_by_host[name] for name in names}, diagnosis.state)
+    chosen = await damaged.choose_files(archive, reverts_all=Check.FILES_DIFFER in overrides)
+    shown = PutBackPlan(
+        {host: each.compared.states for host, each in chosen.items()},
+        tuple(name for name in names if name not in chosen),
+        {host: each.choices for host, each in chosen.items()},
+        source.saved_s,
+        cluster.clock.time(),
+        tuple(finding for host, each in chosen.items() for finding in _report_vetoes(host, each)),
+    )
+    writing = {host: each for host, each in chosen.items() if any(one.is_written for one in each.choices.values())}
+    if refusal := await _refuse_useless(source, chosen, damaged, identity, has_writes=bool(writing)):
+        return replace(shown, refusal=refusal)
+    if obstacles := [reason for each in writing.values() for reason in each.compared.obstacles()]:
+        return replace(shown, refusal=RefusedError("\n  ".join(obstacles)))
+    if not writing:
+        return replace(shown, next_step=suggest_command("check", without=None))
+    return await _with_plan(shown, archive, writing, damaged, overrides)
+
+
+def _report_vetoes(host: str, chosen: ChosenFiles) -> Iterator[Finding]:
+    groups: dict[tuple[Reason, str], list[str]] = {}
+    for path, choice in chosen.choices.items():
+        if choice.reason in _VETOES:
+            groups.setdefault((choice.reason, choice.detail), []).append(path)
+    for (reason, detail), paths in groups.items():
+        what, remedy = (printable(text.format(paths=join_names(paths), detail=detail)) for text in _VETOES[reason])
+        yield warn(Check.FILES_DIFFER, host, what, remedy)
+
+
+async def _refuse_useless(
+    source: ArchiveSource,
+    chosen: Mapping[str, ChosenFiles],
+    damaged: DamagedCluster,
+    identity: Path | None,
+    *,
+    has_writes: bool,
+) -> RefusedError | None:
+    """Return the error if files are the fault, and the archive repairs none of them."""
+    faults = {fault.host: fault for fault in damaged.state.repairable_file_faults}
+    if not faults or any(each.repairs_fault for each in chosen.values()):
+        return None
+    hosts = [host for host in faults if host in chosen]
+    if not hosts:
+        return None if has_writes else RefusedError(f"the archive has no files of {join_names(list(faults))}")
+    host = hosts[0]
+    problem = f"on {host}, {faults[host].cause.summary}"
+    vetoed = {choice.reason for path, choice in chosen[host].choices.items() if path in chosen[host].faulty}
+    if vetoed:
+        renewal = damaged.facts_by_host[host].renewal if Reason.EXPIRED in vetoed else ()
+        step = suggest_on_host(host, [shell_line(renewal)], damaged.cluster.inventory) if renewal else None
+        return None if has_writes else RefusedError(f"{problem}, but the archive's files would do harm", step)
+    problem += f", and its archive of {format_utc(source.saved_s[host])} already has that mistake"
+    if earlier := await find_earlier(source, hosts, damaged, identity):
+        message = f"{problem}; the one of {earlier.about.taken_at_utc} differs"
+        return RefusedError(message, suggest_retry(from_=earlier.address))
+    if has_writes:
+        return None
+    cause = faults[host].cause
+    step = suggest_on_host(host, cause.commands, damaged.cluster.inventory)
+    return RefusedError(f"{problem}; no earlier archive differs, so {cause.remedy}", step)
+
+
+async def _with_plan(
+    shown: PutBackPlan,
+    archive: Archive,
+    writing: Mapping[str, ChosenFiles],
+    damaged: DamagedCluster,
+    overrides: frozenset[str],
+) -> PutBackPlan:
+    cluster = damaged.cluster
+    paths = {host: in_writing_order(each.choices, each.compared.host.paths.manifests) for host, each in writing.items()}
+    fit = await _check_fit(archive, paths, damaged)
+    findings = (*shown.findings, *(apply_overrides(finding, overrides) for finding in fit.findings))
+    if blockers(findings):
+        return replace(shown, refusal=RefusedError(refusals.describe_blockers(findings)))
+    changes = {}
+    startable = {}
+    for host, each in writing.items():
+        change = replace(each.compared.change(), paths=paths[host])
+        if _may_start(host, fit, damaged):
+            startable[host] = change.units
+            change = replace(change, units=())
+        changes[host] = change
+    inventory = cluster.inventory
+    to_stop = {host: change.units for host, change in changes.items()}
+    refusal = refuse_running(to_stop, damaged.facts_by_host, inventory)
+    plan = _assemble(archive, changes, damaged).model_copy(update={"findings": findings})
+    # `--without` would tell `check` that those masters are lost for good.
+    after = suggest_start(startable, damaged.facts_by_host, inventory, suggest_command("check", without=None))
+    return replace(shown, findings=findings, plan=plan, refusal=refusal, next_step=after)
+
+
+async def _check_fit(archive: Archive, paths: Mapping[str, tuple[str, ...]], damaged: DamagedCluster) -> Fit:
+    async def read_archived(host: str, path: str) -> str | None:
+        return FileTree(archive.files[host]).text(path) or None
+
+    servers = [service for service in damaged.state.services if service.kind is ServiceKind.API_SERVER]
+    is_api_serving = any(service.works for service in servers)
+    cluster = damaged.cluster
+    return await check_replaced_files(
+        cluster, damaged.facts_by_host, paths, read_archived, is_api_serving=is_api_serving
+    )
+
+
+def _may_start(host: str, fit: Fit, damaged: DamagedCluster) -> bool:
+    """Return whether the host's control plane may run with the archive's files, so that nothing need be stopped."""
+    if blockers(fit.findings):  # the operator has overridden them, in order to restore other data first
+        return False
+    member = next((member for member in damaged.state.members if member.host == host), None)
+    if member is None:  # it has only an API server
+        return True
+    has_data = bool(fit.facts_by_host[host].volume.members_on_disk)
+    return has_data and member.is_listed and not (member.needs_new_data or damaged.state.split_sides)
+
+
+def _assemble(archive: Archive, changes: Mapping[str, HostFileSet], damaged: DamagedCluster) -> Plan:
+    cluster = damaged.cluster
     run = new_run_id(cluster.clock)
     upload_bytes = sum(change.archive.size_bytes for change in changes.values())
     phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
     estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
-    paths = {"snapshot_path": archive.address, "inventory_path": cluster.inventory_path}
-    plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, observation.facts_by_host, phases, estimate)
-    return PutBackPlan(states, not_in_archive, plan.model_copy(update={**paths, "findings": findings}))
-
-
-async def _open_secrets(address: str, identity: Path | None, cluster: Cluster) -> Archive:
-    try:
-        return await open_archive(address, identity, cluster)
-    except NoArchiveError as error:
-        message = f"{error.message}\n  `restore --with-secrets` can rebuild empty masters from your own copy of pki"
-        raise RefusedError(message, suggest_command("check", snapshot=address)) from error
-    except (RefusedError, UsageError) as error:
-        if copy := read_copy(Path(address)):  # a directory, or a tar that is too large for a secrets archive
-            raise own_copy_error(LocalLocation(copy.address)) from error
-        raise
-
-
-async def _check_archive(
-    cluster: Cluster, archive: Archive, facts_by_host: Mapping[str, HostFacts], changes: Mapping[str, HostFileSet]
-) -> tuple[Finding, ...]:
-    async def read_archived(host: str, path: str) -> str | None:
-        return next(
-            (file.content.decode("utf-8", "replace") for file in archive.files[host] if file.path == path), None
-        )
-
-    paths = {host: change.paths for host, change in changes.items()}
-    return await check_replaced_files(cluster, facts_by_host, paths, read_archived)
-
-
-async def check_undo_put_back(
-    cluster: Cluster, undone: Plan, facts_by_host: Mapping[str, HostFacts]
-) -> tuple[Finding, ...]:
-    """Check the files that the put-back has set aside against the data, which may have been replaced since."""
-
-    async def read_saved(host: str, path: str) -> str | None:
-        directory, name = posixpath.split(path)
-        await warn_of_sudo_log(cluster, host)
-        script = query_script("recover/keys.sh", {"file": f"{directory}/.kr-{undone.run}.{name}"})
-        output = await cluster.query(host, script)
-        if output.failure:
-            raise UnreachableError(f"{host}: cannot compare its files: {output.reason}", suggest_command("check"))
-        return output.text if output.exit_code == 0 else None
-
-    paths = {host.name: written_paths(undone, host.name) for host in cluster.inventory.hosts_to_stop}
-    return await check_replaced_files(cluster, facts_by_host, paths, read_saved)
-
-
-def _require_stopped(cluster: Cluster, names: Iterable[str], facts_by_host: Mapping[str, HostFacts]) -> None:
-    """Raise RefusedError if writing the files could start an empty etcd on any of these hosts."""
-    running = {}
-    for name in names:
-        states = facts_by_host[name].machine.units
-        units = control_plane_units(cluster.distro, cluster.inventory.host(name))
-        active = [unit for unit in units if states.get(unit) in _RUNNING_STATES]
-        if active:
-            running[name] = active
-    if not running:
-        return
-    stops = (
-        suggest_on_host(name, [shell_line(("systemctl", "stop", *active))], cluster.inventory)
-        for name, active in running.items()
-    )
-    all_units = " ".join(dict.fromkeys(unit for active in running.values() for unit in active))
-    raise RefusedError(
-        f"{', '.join(running)}: a running unit could start etcd without its data; run there: systemctl stop "
-        f"{all_units}; if the data is lost too, `restore --with-secrets` restores both",
-        suggest_external(" && ".join(cluster.render(stop) for stop in stops if stop)),
-    )
-
-
-async def plan_undo_put_back(
-    cluster: Cluster, kind: PlanKind, undone: Plan, facts_by_host: Mapping[str, HostFacts], run: str
-) -> Plan:
-    """Plan the command ``kind`` for the put-back whose plan is ``undone``. ``run`` is the id of the new run.
-
-    `abort` and `rollback` restore the files that the put-back replaced, and `finish` deletes the saved copies of those
-    files. Raises RefusedError.
-    """
-    units = {host.name: control_plane_units(cluster.distro, host) for host in cluster.inventory.hosts_to_stop}
-    undo = PutBackUndoPlanner(cluster.inventory, units, undone.run, run, laptop_name())
-    if kind is PlanKind.FINISH:
-        return assemble_plan(
-            cluster, PlanKind.FINISH, run, facts_by_host, undo.finish_phases(), no_outage_estimate(5), undoes=undone.run
-        )
-    if kind is PlanKind.UNLOCK:
-        raise RefusedError(f"run {undone.run} writes files: abort it instead", suggest_command("abort", undone.run))
-    await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in cluster.inventory.hosts_to_stop))
-    _require_stopped(cluster, units, facts_by_host)
-    return assemble_plan(
-        cluster, PlanKind.ABORT, run, facts_by_host, undo.undo_phases(), no_outage_estimate(5), undoes=undone.run
-    )
-
-
-async def _require_unfinished(cluster: Cluster, host: Host, run: str) -> None:
-    """Raise RefusedError if `finish` has already deleted the old files that the run saved on this host."""
-    script = query_script("observe/is_finished.sh", {"state": host.paths.state, "run": run})
-    if (await cluster.query(host.name, script)).exit_code == 0:
-        raise RefusedError(
-            f"run {run} is finished: the files that it replaced on {host.name} are deleted",
-            suggest_command("status", run),
-        )
-
-
-async def check_replaced_files(
-    cluster: Cluster, facts_by_host: Mapping[str, HostFacts], paths: Mapping[str, Collection[str]], read: ReadFile
-) -> tuple[Finding, ...]:
-    """``facts_by_host`` has the current facts, and ``paths`` the files that change on each host."""
-    names = [host.name for host in cluster.inventory.hosts_to_stop]
-    manifests = {host: await _read_manifests(cluster, host, paths[host], read) for host in paths}
-    with cluster.assuming({host: texts for host, texts in manifests.items() if texts}):
-        observation = await cluster.observe(names)
-    before = {name: facts_by_host[name] for name in names}
-    after = {name: observation.facts_by_host[name] for name in names}
-    findings: list[Finding] = []
-    for host, changed in paths.items():
-        facts = after[host]
-        findings += check_unread_settings(cluster.inventory.host(host), facts, changed)
-        if facts.api.encryption in changed:
-            after[host] = _with_encryption(facts, await read(host, facts.api.encryption))
-    data_by_host = await read_all_stored_data(cluster, after, "the current data")
-    return (*check_changed_settings(before, after, data_by_host), *findings)
-
-
-async def _read_manifests(cluster: Cluster, host: str, paths: Collection[str], read: ReadFile) -> dict[str, str]:
-    texts = {}
-    for path in paths:
-        directory, name = posixpath.split(path)
-        if directory != cluster.inventory.host(host).paths.manifests.rstrip("/") or name.startswith("."):
-            continue
-        if text := await read(host, path):
-            texts[name] = text
-    return texts
-
-
-def _with_encryption(facts: HostFacts, text: str | None) -> HostFacts:
-    trust = replace(facts.member.trust, encryption=read_encryption_rules(text or ""))
-    return replace(facts, member=replace(facts.member, trust=trust))
+    plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, damaged.facts_by_host, phases, estimate)
+    return plan.model_copy(update={"snapshot_path": archive.address, "inventory_path": cluster.inventory_path})

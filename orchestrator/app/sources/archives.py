@@ -86,10 +86,10 @@ async def open_archive(address: str, identity: Path | None, cluster: Cluster) ->
     """
     parts = _BETWEEN_ADDRESSES.split(address)
     if len(parts) > 1:
-        return _combine([await _read(parse_location(part), identity, cluster) for part in parts])
+        return combine_archives([await read_archive_at(parse_location(part), identity, cluster) for part in parts])
     location = await _locate(address, cluster)
     if not strip_backup_suffix(str(location)):
-        return await _read(location, identity, cluster)
+        return await read_archive_at(location, identity, cluster)
     async with open_location(location, cluster) as stored:
         moment = _moment_of_backup(str(location), await stored.read_metadata(), cluster)
     return await _find(location, moment, identity, cluster, needs_all=True)
@@ -111,7 +111,7 @@ async def find_archive(source: ReadableSnapshot, identity: Path | None, cluster:
 async def has_archive(source: ReadableSnapshot, cluster: Cluster) -> bool:
     """Return whether ``find_archive`` has anything to choose from. Raises RefusedError if that is unknown."""
     location = parse_location(source.address)
-    files, problems = await _list_files(parent_of(location), cluster)
+    files, problems = await list_archive_directory(parent_of(location), cluster)
     if _own_archive_name(location) in files or parse_archive_names(files, cluster.inventory.cluster):
         return True
     if problems:
@@ -151,11 +151,11 @@ async def _find(
 ) -> Archive:
     directory = parent_of(snapshot)
     own = _own_archive_name(snapshot)
-    locations, problems = await _list_files(directory, cluster)
+    locations, problems = await list_archive_directory(directory, cluster)
     if problems and not locations:  # a store may allow reading, but not listing
         locations[own] = directory.child(own)
     if own in locations and not moment.is_replayed:
-        return await _read(locations[own], identity, cluster)
+        return await read_archive_at(locations[own], identity, cluster)
 
     names = parse_archive_names(locations, cluster.inventory.cluster)
     if names:
@@ -184,10 +184,10 @@ async def _find(
             problems.append(f"{archive.address} may have changes from after {format_utc(moment.at_s)}")
     for problem in problems:
         cluster.reporter.note(f"warning: {problem}")
-    return _combine(sorted(chosen, key=lambda archive: rank_fit(archive.about, moment), reverse=True))
+    return combine_archives(sorted(chosen, key=lambda archive: rank_fit(archive.about, moment), reverse=True))
 
 
-async def _list_files(directory: Location, cluster: Cluster) -> tuple[dict[str, Location], list[str]]:
+async def list_archive_directory(directory: Location, cluster: Cluster) -> tuple[dict[str, Location], list[str]]:
     """Return the files by name, and why a directory was not read. On the masters, each has only its own archives."""
     directories = [directory]
     if isinstance(directory, HostLocation):
@@ -211,7 +211,7 @@ async def _read_candidates(
     problems = []
     for location in locations:
         try:
-            archive = await _read(location, identity, cluster)
+            archive = await read_archive_at(location, identity, cluster)
         except (RefusedError, UsageError) as error:
             problems.append(error.message)
             continue
@@ -236,7 +236,7 @@ def _choose_set(best: Mapping[str, Archive], moment: SnapshotTime) -> tuple[list
     return list(chosen.values()), missing
 
 
-def _combine(archives: Sequence[Archive]) -> Archive:
+def combine_archives(archives: Sequence[Archive]) -> Archive:
     """Merge the hosts' archives, of which the first matches the snapshot best."""
     if len({archive.about.cluster for archive in archives}) != 1:
         raise UsageError("these secrets archives are from different clusters")
@@ -258,7 +258,7 @@ def _combine(archives: Sequence[Archive]) -> Archive:
     return Archive(address, about, dict(sorted(files.items())), archives[0].hosts)
 
 
-async def _read(location: Location, identity: Path | None, cluster: Cluster) -> Archive:
+async def read_archive_at(location: Location, identity: Path | None, cluster: Cluster) -> Archive:
     cluster.reporter.note(f"reading {location}")
     content = bytearray()
     max_bytes = MAX_HOST_FILES_BYTES * max(1, len(cluster.inventory.hosts))  # a rehearsal may have no inventory

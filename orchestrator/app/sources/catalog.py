@@ -58,7 +58,7 @@ from orchestrator.errors import OrchestratorError, RefusedError, UsageError, sug
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
 
-_LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
+LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 """Where `check` and the documentation tell the operator to store backups."""
 
 Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
@@ -74,7 +74,7 @@ _HINT_S = 10
 def find_local_backups(cluster_name: str) -> dict[Path, StoredBackup]:
     """Return the cluster's backups in the default location on the laptop, whoever could have written them."""
     found: dict[Path, StoredBackup] = {}
-    for directory in _LOCAL_BACKUP_DIRECTORIES:
+    for directory in LOCAL_BACKUP_DIRECTORIES:
         with suppress(UsageError):
             found |= {directory / backup.file: backup for backup in list_local_backups(directory, cluster_name)}
     return found

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Literal
 
 from orchestrator.app.old_settings.preparation import require_kept_manifests, returning_manifests, staged_replacements
-from orchestrator.app.put_back.command import check_undo_put_back, plan_undo_put_back
+from orchestrator.app.put_back.undo import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import lookup_run, require_run
 from orchestrator.app.runs.leaders import FailoverError

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
 
 from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, HostFile
-from orchestrator.core.text import join_names, pluralize, printable
+from orchestrator.core.text import printable, to_int
 
 _KINDS = {
     "regular file": FileKind.FILE,
@@ -36,6 +36,7 @@ class ExistingPath:
         owners: Two sets: the user's name and numeric id, and the group's name and numeric id.
         label: The SELinux label.
         content: The sha256 of a file, or the target of a link.
+        modified_s: The modification time, in seconds since 1970.
     """
 
     kind: FileKind | None
@@ -43,6 +44,7 @@ class ExistingPath:
     owners: tuple[frozenset[str], frozenset[str]]
     label: str
     content: str
+    modified_s: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,11 +66,11 @@ def parse_host_paths(text: str) -> HostPaths:
         match line.split("\t"):
             case ["user" | "group" as owner_kind, name]:
                 missing_owners.append(f"{owner_kind} {printable(name)}")
-            case [kind, owner, label, content, path] if len(fields := owner.split(" ")) == 5:
-                mode, user, uid, group, gid = fields
+            case [kind, owner, label, content, path] if len(fields := owner.split(" ")) == 6:
+                mode, user, uid, group, gid, modified = fields
                 owners = frozenset((user, uid)), frozenset((group, gid))
                 bits = int(mode, 8) if mode.isdecimal() and not set(mode) & set("89") else -1
-                existing[path] = ExistingPath(_KINDS.get(kind), bits, owners, label, content)
+                existing[path] = ExistingPath(_KINDS.get(kind), bits, owners, label, content, to_int(modified))
     return HostPaths(existing, tuple(missing_owners))
 
 
@@ -113,25 +115,6 @@ def find_directory_conflict(files: Sequence[HostFile], state: HostPaths) -> str:
     """Return a path that is a directory in the archive but not on the host, or an empty string if there is none."""
     directories = (file.path for file in files if file.kind is FileKind.DIRECTORY and file.path in state.existing)
     return next((path for path in directories if state.existing[path].kind is not FileKind.DIRECTORY), "")
-
-
-def file_state_rows(
-    states: Mapping[str, Mapping[str, FileState]], not_archived: Sequence[str]
-) -> Iterator[tuple[str, ...]]:
-    """Yield a table of the missing and different paths with their masters. Unchanged paths are only counted.
-
-    ``not_archived`` lists the masters that are not in the archive.
-    """
-    yield "STATE", "PATH", "MASTERS"
-    paths = sorted({path for host_states in states.values() for path in host_states})
-    for state in (FileState.MISSING, FileState.DIFFERENT):
-        for path in paths:
-            if hosts := [host for host, host_states in states.items() if host_states.get(path) is state]:
-                yield state, path, join_names(hosts)
-    for host, host_states in states.items():
-        if equal := list(host_states.values()).count(FileState.SAME):
-            yield FileState.SAME, pluralize(equal, "path"), host
-    yield from (("unknown", "not in the archive", host) for host in not_archived)
 
 
 def paths_to_write(states: Mapping[str, FileState]) -> tuple[str, ...]:

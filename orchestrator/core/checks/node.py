@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterator
 
 from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.missing_files import describe_loss, group_by_loss
 from orchestrator.core.hosts.start_requirements import components_using
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
@@ -114,18 +115,28 @@ def _warn_unless_needed(facts: HostFacts, finding: Finding) -> Finding:
     return finding if is_needed else finding.model_copy(update={"severity": Severity.WARN})
 
 
+def _check_missing_files(host: Host, facts: HostFacts) -> Iterator[Finding]:
+    if facts.is_rebuilt:
+        for path in facts.needs.missing_files:
+            what = f"{components_using(path, facts.pods)} needs {path}, which is neither in the archive nor on the host"
+            yield block(Check.MISSING_FILE, host.name, what, "put it on the host", can_override=True)
+        return
+    for lost, paths in group_by_loss(facts).items():
+        if set(paths).isdisjoint(facts.needs.missing_files):  # etcd's own have another check
+            continue
+        what = f"{lost} does not exist: {components_using(lost, facts.pods)} cannot start without it"
+        if len(paths) > 1:
+            what = describe_loss(lost, paths)
+        remedy = "restore it with `put-back` or from another master, or correct the manifest"
+        yield block(Check.MISSING_FILE, host.name, what, remedy, can_override=True)
+
+
 def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
     """Report missing files, missing images and unreadable certificates that would keep a component from restarting.
 
     A running process may depend on a file or image that was deleted long ago. Nobody notices until it restarts.
     """
-    for path in facts.needs.missing_files:
-        what = f"{path} does not exist: {components_using(path, facts.pods)} runs, but cannot start again"
-        remedy = "copy it from another master, or correct the manifest"
-        if facts.is_rebuilt:
-            what = f"{components_using(path, facts.pods)} needs {path}, which is neither in the archive nor on the host"
-            remedy = "put it on the host"
-        yield block(Check.MISSING_FILE, host.name, what, remedy, can_override=True)
+    yield from _check_missing_files(host, facts)
     for image in facts.needs.missing_images:
         if facts.is_rebuilt:
             what = f"the run will pull the image {image} before it stops anything"
@@ -140,7 +151,7 @@ def check_start_requirements(host: Host, facts: HostFacts) -> Iterator[Finding]:
     for certificate in facts.needs.certificates:
         if certificate.state == "unread":
             users = components_using(certificate.path, facts.pods)
-            what = f"{certificate.path} is not a certificate: {users} runs, but cannot start again"
+            what = f"{certificate.path} is not a certificate: {users} cannot start with it"
             yield block(Check.CERTIFICATE_UNREAD, host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
     if facts.needs.unknown_images and not facts.markers.hold:
         what = "whether it has the control plane's images: its container runtime does not list them"

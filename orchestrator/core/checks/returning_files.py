@@ -39,7 +39,7 @@ def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
         return finding
     for past in runs:
         if past.plan.kind is PlanKind.PUT_BACK and not past.undone_by and not past.finished_by:
-            advice = f"if put-back replaced it, stop kubelet on every master and roll back run {past.plan.run}"
+            advice = f"if put-back replaced it, roll back run {past.plan.run}"
             return finding.model_copy(update={"remedy": f"{finding.remedy}; {advice}, then repeat this command"})
     return finding
 
@@ -75,11 +75,18 @@ def check_changed_settings(
     """Block what a change of files would break. What is broken already must not prevent another repair."""
     known = tuple(check_all_can_start(before, data_by_host))
     for finding in check_all_can_start(after, data_by_host):
-        if finding in known or finding.severity is not Severity.BLOCK:
+        # A host that has lost its keys can read nothing, so no other keys make that worse.
+        was_unreadable = finding.name == Check.ENCRYPTION_KEY and not has_usable_keys(before[finding.host])
+        if finding in known or was_unreadable or finding.severity is not Severity.BLOCK:
             yield _as_warning(finding)
         else:
             remedy = f"keep the current files; to restore other data before anything starts: --override {finding.name}"
             yield finding.model_copy(update={"remedy": remedy})
+
+
+def has_usable_keys(facts: HostFacts) -> bool:
+    """Return whether the host has an API server, and its encryption configuration is either valid or not needed."""
+    return facts.api.is_installed and (not facts.api.encryption or facts.member.trust.encryption is not None)
 
 
 def check_unread_settings(host: Host, facts: HostFacts, paths: Collection[str]) -> Iterator[Finding]:

@@ -35,7 +35,7 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
     remedy = "issue a certificate for this host"
     for certificate in facts.member.trust.certificates:
         if certificate.state == "unread":
-            what = f"{certificate.path} is not a certificate: etcd runs, but cannot start again"
+            what = f"{certificate.path} is not a certificate: etcd cannot start with it"
             yield block(Check.CERTIFICATE_UNREAD, host.name, what, BAD_CERTIFICATE_REMEDY, can_override=True)
     if facts.member.config is None or facts.member.config.server_files:
         return
@@ -135,11 +135,17 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
     hashed = {host.name: facts for host, facts in masters if facts.needs.hashes}
     settings = {host: host_settings(facts) for host, facts in hashed.items()}
     servers = {host: found for host, found in settings.items() if API_SERVER in found.components}
-    if len(groups := _group_by_files(servers, CLIENT_CA_FLAGS)) > 1:
+
+    def group_by(flags: Sequence[str]) -> list[list[str]]:
+        """A file that is missing is not a different one, and has its own check."""
+        complete = [host for host in servers if _has_files(hashed[host], flags)]
+        return _group_by_files({host: servers[host] for host in complete}, flags)
+
+    if len(groups := group_by(CLIENT_CA_FLAGS)) > 1:
         what = f"the masters' API servers have different client certificate authorities: {_sides(groups)}"
         remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], CLIENT_CA_FLAGS))
         yield on_hosts(block(Check.CLIENT_CA, "", what, remedy, can_override=True), _minority(groups))
-    if len(groups := _group_by_files(servers, SERVICE_ACCOUNT_FLAGS)) > 1:
+    if len(groups := group_by(SERVICE_ACCOUNT_FLAGS)) > 1:
         what = f"the masters' API servers have different service account keys: {_sides(groups)}"
         remedy = _copy_remedy(groups, api_server_files(hashed[groups[0][0]], SERVICE_ACCOUNT_FLAGS))
         yield on_hosts(block(Check.SERVICE_ACCOUNT_KEYS, "", what, remedy, can_override=True), _minority(groups))
@@ -170,6 +176,10 @@ def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
     if server is None or not server.flags:
         return []
     return [path for flag, path in server.flags if flag in flags]
+
+
+def _has_files(facts: HostFacts, flags: Sequence[str]) -> bool:
+    return set(api_server_files(facts, flags)).isdisjoint(facts.needs.missing_files)
 
 
 def _sides(groups: Sequence[Sequence[str]]) -> str:

@@ -100,6 +100,9 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
     match verdict.step:
         case Remedy.CONTINUE_RUN:
             return suggest_command("status", state.open_run)
+        case Remedy.PUT_BACK:
+            unseen = [member.host for member in state.members if member.is_unseen and member.in_inventory]
+            return suggest_command("put-back", from_=state.archives[verdict.hosts[0]], without=unseen)
         case Remedy.JOIN:
             return suggest_command("join", verdict.hosts[0], override=verdict.overrides or None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:

@@ -10,6 +10,7 @@ from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.candidates import with_candidates
 from orchestrator.core.diagnosis.defects import read_defects
+from orchestrator.core.diagnosis.file_faults import find_file_faults
 from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_split_sides, read_members
 from orchestrator.core.diagnosis.misplaced import find_misplacements
@@ -23,6 +24,7 @@ from orchestrator.core.diagnosis.sources import (
     named_source,
     search_notes,
 )
+from orchestrator.core.diagnosis.stale_mounts import find_stale_mounts
 from orchestrator.core.diagnosis.state import Answer, Cause, ClusterState, Source
 from orchestrator.core.hosts.bare import can_sponsor
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
@@ -60,6 +62,12 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         search_notes=tuple(search_notes(observations)),
         searched=tuple(sorted({place for earlier in observations.earlier.values() for place in earlier.places})),
         misplacements=tuple(find_misplacements(observations)),
+        archives=observations.archives,
+    )
+    state = replace(
+        state,
+        file_faults=tuple(find_file_faults(observations, state)),
+        stale_mounts=tuple(find_stale_mounts(observations, state)),
     )
     if serving:
         state = _with_live_data(state, observations, serving)

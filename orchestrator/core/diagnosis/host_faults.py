@@ -91,7 +91,7 @@ def missing_file(subject: Subject) -> Cause | None:
     images = [image for image in facts.needs.missing_images if image in pod.images]
     if images:
         remedy = f"pull it, or correct its name in {subject.settings}"
-        return subject.repair(f"the image {images[0]} is not on the host", remedy, subject.show_settings)
+        return subject.blame_settings(f"the image {images[0]} is not on the host", remedy)
     return None
 
 

@@ -59,7 +59,7 @@ def _flag_fault(subject: Subject, message: str) -> Cause | None:
     if not _says(message, _REJECTED_FLAG):
         return None
     remedy = f"correct them in {subject.settings}"
-    return subject.repair(f"{subject.component} rejects its flags", remedy, subject.show_settings)
+    return subject.blame_settings(f"{subject.component} rejects its flags", remedy)
 
 
 def _host_fault(subject: Subject, message: str) -> Cause | None:
@@ -139,7 +139,7 @@ def _file_fault(subject: Subject, message: str) -> Cause | None:
     if path:
         way = "add a hostPath volume and its volumeMount" if pod_of(subject.facts, name) else "make it visible"
         summary = f"{path} exists on the host, but is not mounted for {name}"
-        return subject.repair(summary, f"{way} in {subject.settings}", subject.show_settings)
+        return subject.blame_settings(summary, f"{way} in {subject.settings}")
     remedy = file_remedy(subject, is_certificate=_says(message, r"\.(crt|key)\b"))
     return subject.repair(f"a file of {name} is missing", remedy, subject.show_settings)
 
@@ -164,7 +164,7 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
         if _names_serving_etcd(subject.facts):
             return _refuted(subject, "etcd was unreachable", "look for a firewall between them")
         remedy = f"correct its --etcd-servers in {subject.settings}"
-        return subject.repair(f"{name} cannot reach etcd", remedy, subject.show_settings)
+        return subject.blame_settings(f"{name} cannot reach etcd", remedy)
     return None
 
 
@@ -184,33 +184,25 @@ def _names_serving_etcd(facts: HostFacts) -> bool:
     return any(url in facts.member.live.client_urls for url in facts.api.etcd_servers)
 
 
+_REJECTED_SETTINGS = (
+    r"(?<![\w-])--[a-z]+|admission|authorization-mode|(unsupported|invalid) value|local name|"
+    "validating peerURLs|config(uration)? file|policy file"
+)
+
+
 def _settings_fault(subject: Subject, message: str) -> Cause | None:
     name = subject.component
     settings = subject.settings
-    faults = (
-        (
-            "downgrade|storage schema|v2store content|incompatible with current",
-            f"this version of {name} cannot run on the data",
-            f"revert to the previous version, in {settings}",
-        ),
-        (
-            r"encryption|transformer|\.providers\[",
-            f"{name} cannot use its encryption keys",
-            f"correct the file named in {settings}",
-        ),
-        (
-            r"x509: |tls: |\bPEM\b|valid RSA or ECDSA",
-            "a certificate or key is unusable",
-            file_remedy(subject, is_certificate=True),
-        ),
-        (
-            r"(?<![\w-])--[a-z]+|admission|authorization-mode|(unsupported|invalid) value|local name|"
-            "validating peerURLs|config(uration)? file|policy file",
-            f"{name} rejects its settings",
-            f"correct them in {settings}",
-        ),
-    )
-    for pattern, summary, remedy in faults:
-        if _says(message, pattern):
-            return subject.repair(summary, remedy, subject.show_settings)
+    if _says(message, "downgrade|storage schema|v2store content|incompatible with current"):
+        remedy = f"revert to the previous version, in {settings}"
+        return subject.blame_settings(f"this version of {name} cannot run on the data", remedy)
+    if _says(message, r"encryption|transformer|\.providers\["):
+        remedy = f"correct the file named in {settings}"
+        cause = subject.repair(f"{name} cannot use its encryption keys", remedy, subject.show_settings)
+        return replace(cause, files=(subject.facts.api.encryption,))
+    if _says(message, r"x509: |tls: |\bPEM\b|valid RSA or ECDSA"):
+        remedy = file_remedy(subject, is_certificate=True)
+        return subject.repair("a certificate or key is unusable", remedy, subject.show_settings)
+    if _says(message, _REJECTED_SETTINGS):
+        return subject.blame_settings(f"{name} rejects its settings", f"correct them in {settings}")
     return None

@@ -122,7 +122,8 @@ def _copied_settings(facts: HostFacts, observations: Observations) -> Cause:
     summary = (
         f"{subject.settings} has the initial-advertise-peer-urls of {observations.membership.copied_from[facts.host]}"
     )
-    return Cause(summary, "configure etcd with this master's own name and addresses", (subject.show_settings,))
+    remedy = "configure etcd with this master's own name and addresses"
+    return replace(subject.blame_settings(summary, remedy), remedy=remedy)
 
 
 def _outdated_peer_url(member: Member, observations: Observations, membership: Membership) -> Cause | None:

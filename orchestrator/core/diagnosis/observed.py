@@ -10,6 +10,7 @@ from orchestrator.core.backups.catalog import StoredBackup
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
+from orchestrator.core.diagnosis.observations.file_states import FileStates
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import Flaw
@@ -42,6 +43,8 @@ class Observations:
         can_restore_settings: Whether `--with-settings` works on the distribution.
         is_aided: Whether the distribution's agent restores by default.
         schedules: None if the masters were not queried for them.
+        files: The state of the control plane's files, on the hosts where something does not work.
+        archives: For each host with a secrets archive, the value of `put-back --from` that finds it.
     """
 
     inventory: Inventory
@@ -62,6 +65,8 @@ class Observations:
     now_s: float = 0.0
     readings: Mapping[str, DataSummary | Flaw] = field(default_factory=dict)
     schedules: Mapping[str, MasterSchedule] | None = None
+    files: Mapping[str, FileStates] = field(default_factory=dict)
+    archives: Mapping[str, str] = field(default_factory=dict)
 
     @cached_property
     def membership(self) -> Membership:

@@ -38,6 +38,7 @@ class Cause:
         commands: What root runs on that host to repair the cause, or to see what to repair. Each depends on
             the success of the one before.
         quote: The line of the log that shows the cause.
+        files: The configuration files that are confirmed to be wrong.
     """
 
     summary: str
@@ -45,6 +46,7 @@ class Cause:
     commands: tuple[str, ...] = ()
     outlook: Outlook = Outlook.REPAIRABLE
     quote: str = ""
+    files: tuple[str, ...] = ()
 
     @property
     def what(self) -> str:
@@ -70,6 +72,32 @@ class Misplacement:
     risks_data: bool = False
     needs_backup: bool = False
     stops_etcd: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FileFault:
+    """A host's files are the fault, so an earlier version of them would repair it.
+
+    Attributes:
+        cause: Its remedy is the repair without an archive.
+        paths: The files that are missing, unusable or rejected.
+        lacks_manifest: Whether a component has no valid manifest. Only an archive knows the name of that file.
+        is_lost: Whether ``paths`` are missing or unusable, which explains the host's other faults.
+    """
+
+    host: str
+    cause: Cause
+    paths: tuple[str, ...] = ()
+    lacks_manifest: bool = False
+    is_lost: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class StaleMount:
+    """A host's pods mount a directory that was deleted."""
+
+    host: str
+    cause: Cause
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,6 +430,7 @@ class ClusterState:
         needs_manual_strategy: Whether too few masters can be restored for the distribution's agent to get a quorum.
         doubts: Why only the operator may choose the data at each of these addresses.
         search_notes: What the search for data has passed over, and where it was cut short.
+        archives: For each host with a known secrets archive, the value of `put-back --from` that finds it.
     """
 
     members: tuple[Member, ...]
@@ -429,6 +458,15 @@ class ClusterState:
     doubts: Mapping[str, str] = field(default_factory=dict)
     search_notes: tuple[str, ...] = ()
     searched: tuple[str, ...] = ()
+    file_faults: tuple[FileFault, ...] = ()
+    archives: Mapping[str, str] = field(default_factory=dict)
+    stale_mounts: tuple[StaleMount, ...] = ()
+
+    @property
+    def repairable_file_faults(self) -> list[FileFault]:
+        """The faults without those of empty machines, which `join` or a rebuild sets up."""
+        empty = {member.host for member in self.members if member.is_empty}
+        return [fault for fault in self.file_faults if fault.host not in empty]
 
     @property
     def voters(self) -> list[Member]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import Cause, Outlook
@@ -62,6 +62,11 @@ class Subject:
 
     def repair(self, summary: str, remedy: str, *commands: str) -> Cause:
         return Cause(summary, f"{remedy}; {self.then_start}", commands)
+
+    def blame_settings(self, summary: str, remedy: str) -> Cause:
+        """Return a cause that is confirmed to lie in the component's manifest or unit."""
+        pod = pod_of(self.facts, self.component)
+        return replace(self.repair(summary, remedy, self.show_settings), files=(pod.path,) if pod else ())
 
     def restart(self, summary: str, remedy: str) -> Cause:
         """Kubelet forgets a pod's back-off when it restarts, but leaves a running container alone."""

@@ -46,6 +46,7 @@ class Remedy(StrEnum):
     NONE = "none"
     CONTINUE_RUN = "continue-run"
     REPAIR = "repair"
+    PUT_BACK = "put-back"
     FREE_SPACE = "free-space"
     DISARM = "disarm"
     COMPARE_DATA = "compare-data"
@@ -171,6 +172,9 @@ def decide(state: ClusterState) -> Verdict:
         return Verdict(Remedy.REPAIR, (misplaced.host,), misplaced.cause)
     if state.split_sides:
         return _reunite(state)
+    # Lost files make an intact member look dead, and even `backup` and `join` need them.
+    if repair := next(_return_files(state, _hosts(state.serving)), None):
+        return repair
     # Every other step may restart a member, which then loses what it serves from deleted files.
     if (_detached(state) or state.takes_no_writes) and not state.has_fresh_backup:
         return Verdict(Remedy.BACK_UP, _detached(state))
@@ -178,12 +182,31 @@ def decide(state: ClusterState) -> Verdict:
     certificates = [service for service in state.own_services if service.kind is ServiceKind.CERTIFICATES]
     if renewal := next(_repairs(certificates), None):
         return renewal
+    if state.stale_mounts and not state.repairable_file_faults:
+        return _remount(state)
     return next(_steps_with_quorum(state) if state.has_quorum else _steps_without_quorum(state))
 
 
 def is_healthy(state: ClusterState) -> bool:
     """Return whether the cluster is healthy. The data comparison is optional, because large clusters skip it."""
     return decide(replace(state, data_agrees=state.data_agrees is not False)).step is Remedy.NONE
+
+
+def _return_files(state: ClusterState, serving: Sequence[str] = ()) -> Iterator[Verdict]:
+    """Without an archive, the repair is manual, so that of a host in ``serving`` can wait for more urgent steps."""
+    faults = state.repairable_file_faults
+    if archived := tuple(fault.host for fault in faults if fault.host in state.archives):
+        yield Verdict(Remedy.PUT_BACK, archived)
+    for fault in faults:
+        if fault.is_lost and fault.host not in serving:
+            yield Verdict(Remedy.REPAIR, (fault.host,), fault.cause)
+
+
+def _remount(state: ClusterState) -> Verdict:
+    """Begin with a master whose member is of least use, so that the quorum lasts as long as it can."""
+    serving = _hosts(state.serving)
+    stale = min(state.stale_mounts, key=lambda stale: stale.host in serving)
+    return Verdict(Remedy.REPAIR, (stale.host,), stale.cause)
 
 
 def _reunite(state: ClusterState) -> Verdict:
@@ -197,6 +220,7 @@ def _steps_with_quorum(state: ClusterState) -> Iterator[Verdict]:
     if state.takes_no_writes or (_detached(state) and len(state.voters) == 1):
         yield _restore(state)
     yield from _undo_loss(state)
+    yield from _return_files(state)
     kept = [member for member in state.members if not member.needs_new_data]
     yield from _repair_defects_behind(state, kept)
     yield from _repairs(kept)

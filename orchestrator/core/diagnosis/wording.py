@@ -78,7 +78,9 @@ def _cautions(state: ClusterState) -> Iterator[str]:
 
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     source = (verdict.if_lost or verdict).source
-    if verdict.restore and verdict.restore.with_secrets:
+    if verdict.step is Remedy.PUT_BACK:
+        yield "The archive is encrypted, and needs --identity FILE."
+    elif verdict.restore and verdict.restore.with_secrets:
         yield "The masters are empty, so their files will come from the backup's secrets archive or copy of pki."
     elif source and source is not state.named and source.is_encrypted:
         yield "The backup is encrypted, and needs --identity FILE."
@@ -105,6 +107,8 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return "The members hold different data, and no majority agrees."
     if any(offer.source.is_forked for offer in other_restores(state, verdict)):
         return "etcd's data was replaced, and an unused directory may have writes that it lacks."
+    if not state.has_quorum and causes_in_files(state, verdict):
+        return "The masters' files need a repair before anything else. Do not restore: that would fail on them too."
     if not state.has_quorum:
         return _conclusion_without_quorum(state, verdict)
     if state.takes_no_writes:
@@ -141,17 +145,31 @@ def _will_serve(member: Member) -> bool:
     return member.fault.has_repair if member.fault else bool(member.running)
 
 
+def causes_in_files(state: ClusterState, verdict: Verdict) -> dict[str, Cause]:
+    """Return the causes by host, if the verdict is about lost files or their stale mounts."""
+    faults = {fault.host: fault.cause for fault in state.repairable_file_faults}
+    lost = [fault.cause for fault in state.file_faults if fault.is_lost]
+    if verdict.step is Remedy.PUT_BACK or verdict.cause in lost:
+        return faults
+    stale = {stale.host: stale.cause for stale in state.stale_mounts}
+    return stale if verdict.cause in stale.values() else {}
+
+
 def told_causes(state: ClusterState, verdict: Verdict) -> list[dict[str, Cause]]:
     """Return the causes to print, grouped by the hosts that share them. The verdict's is last, next to its remedy."""
     if state.misplacements and verdict.cause:  # the other faults follow from these
         return [{misplaced.host: misplaced.cause} for misplaced in state.misplacements[:1]]
+    groups: dict[str, dict[str, Cause]] = {}
+    if in_files := causes_in_files(state, verdict):  # and from these
+        for host in sorted(in_files, key=lambda host: host in verdict.hosts):
+            groups.setdefault(in_files[host].summary, {})[host] = in_files[host]
+        return list(groups.values())
     members = list(state.members)
     if state.split_sides:  # nothing shows which side is the foreign one
         members = [member for member in members if member.data is not Data.FOREIGN]
     parts: list[Member | Service] = list(members)
     if verdict.step is not Remedy.FREE_SPACE:  # every service that writes fails until then
         parts += state.own_services
-    groups: dict[str, dict[str, Cause]] = {}
     for part in parts:
         if part.fault:
             groups.setdefault(part.fault.summary, {})[part.host] = part.fault
@@ -275,6 +293,7 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
     sentences = {
         Remedy.NONE: "To restore individual objects, use `recover`.",
         Remedy.CONTINUE_RUN: f"Resume or undo run {state.open_run}.",
+        Remedy.PUT_BACK: "Put the files back from the secrets archive. That shows them first, and leaves the data alone.",
         Remedy.FREE_SPACE: "etcd is out of space. Compact and defragment it, then disarm the alarm.",
         Remedy.DISARM: "etcd reports corruption, but the members' data matches: clear the alarm.",
         Remedy.COMPARE_DATA: "etcd reports corruption: find the divergent member.",

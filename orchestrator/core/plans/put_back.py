@@ -6,6 +6,7 @@ its files in the run's directory. Files that are replaced are set aside under an
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -30,7 +31,7 @@ class HostFileSet:
     """The files that one host receives.
 
     Attributes:
-        units: The systemd units that would start the control plane from these files.
+        units: The systemd units that must be stopped, because they could start etcd without the cluster's data.
         has_labels: Whether the archive has SELinux labels. If not, the files are labelled by the host's policy.
     """
 
@@ -140,7 +141,7 @@ class PutBackUndoPlanner:
     """The planner for undoing or finishing a `put-back` run.
 
     Attributes:
-        units: The systemd units that would start the control plane, by host.
+        units: The hosts that were written, each with the systemd units that must be stopped.
         undone: The id of the `put-back` run.
         run: The id of the new run, which undoes or finishes the `put-back` run.
     """
@@ -154,8 +155,9 @@ class PutBackUndoPlanner:
     def undo_phases(self) -> tuple[Phase, ...]:
         """Return the phases that restore the old files and delete the new ones."""
         hosts = build_bare_hosts(self.inventory, self.run)
-        steps = (old_files_step(host, self.undone, self.units[host.name]) for host in hosts)
-        barrier = probe_all(hosts, self._undone_query)
+        written = [host for host in hosts if host.name in self.units]
+        steps = (old_files_step(host, self.undone, self.units[host.name]) for host in written)
+        barrier = probe_all(written, self._undone_query)
         title = "restore the replaced files"
         return (
             self._claim_phase(hosts, takes_over=True),
@@ -186,10 +188,25 @@ class PutBackUndoPlanner:
 
 def written_paths(plan: Plan, host: str) -> tuple[str, ...]:
     """Return the paths that a put-back writes on a host."""
-    for step in (step for phase in plan.phases for step in phase.steps):
-        if step.id == f"{StepName.COMMIT_FILES}/{host}" and isinstance(step.act, Script):
-            return tuple(step.act.values.get("paths", ()))
-    return ()
+    return tuple(_write_values(plan, host).get("paths", ()))
+
+
+def stopped_units(plan: Plan, host: str) -> tuple[str, ...]:
+    """Return the units that a put-back needed stopped on a host. Its rollback needs the same."""
+    return tuple(str(_write_values(plan, host).get("units", "")).split())
+
+
+def _write_values(plan: Plan, host: str) -> ScriptValues:
+    for step in plan.steps_named(StepName.COMMIT_FILES):
+        if step.host == host and isinstance(step.act, Script):
+            return step.act.values
+    return {}
+
+
+def saved_path(path: str, run: str) -> str:
+    """Return where a run keeps the file that it replaces, as `lib/data/put_files.sh` does."""
+    directory, name = posixpath.split(path)
+    return f"{directory}/.kr-{run}.{name}"
 
 
 def build_bare_hosts(inventory: Inventory, run: str) -> tuple[RunHost, ...]:

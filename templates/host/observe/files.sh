@@ -14,6 +14,6 @@ for path; do
     else
         continue
     fi
-    owner=$(stat -c '%a %U %u %G %g' "$path") && label=$(stat -c %C "$path" 2>/dev/null)
+    owner=$(stat -c '%a %U %u %G %g %Y' "$path") && label=$(stat -c %C "$path" 2>/dev/null)
     printf '%s\t%s\t%s\t%s\t%s\n' "$(stat -c %F "$path")" "$owner" "$label" "$content" "$path"
 done

@@ -115,4 +115,15 @@ api_facts() { # ADDRESS...
     if [ -n "$pem" ]; then fact login_certificate certificate "$kubeconfig" "$pem"; fi
 }
 
+deleted_mounts() { # Prints NAME ROOT. A mounted file does not count, because editors replace a file by renaming.
+    pids_named 'etcd$|kube-apiserver|kube-controller|kube-scheduler' | while read -r pid; do
+        if [ "$(cat "/proc/$pid/comm")" = etcd ]; then name=etcd; else name=$(component_of "$pid"); fi
+        [ -n "$name" ] || continue
+        grep -F '//deleted ' "/proc/$pid/mountinfo" | while read -r _ _ _ root mount_point _; do
+            if [ -d "/proc/$pid/root$mount_point" ]; then echo "$name ${root%//deleted}"; fi
+        done
+    done 2>/dev/null
+}
+
+fact deleted_mounts deleted_mounts
 side_by_side etcd_facts api_facts "$@"

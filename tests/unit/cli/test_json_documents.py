@@ -36,7 +36,6 @@ from orchestrator.core.report.backups.rehearsal import rehearsal_json
 from orchestrator.core.report.backups.results import (
     BackupList,
     BackupResult,
-    PutBackPlan,
     SalvageResult,
     ScheduleChange,
 )

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from orchestrator.core.changes.actions import Action
 from orchestrator.core.changes.changes import ChangeVerb
 from orchestrator.core.changes.edits import Edit
-from orchestrator.core.diagnosis.evidence.traces import RECENT_S, Lead, Rank, Traces
-from orchestrator.core.diagnosis.observations.file_states import Condition, FileStates
+from orchestrator.core.diagnosis.evidence.traces import Lead, Rank, Traces
+from orchestrator.core.diagnosis.observations.file_states import RECENT_S, Condition, FileStates
 from orchestrator.core.objects.resource_names import singular_name
 from orchestrator.core.text import pluralize
 from orchestrator.errors import suggest_command

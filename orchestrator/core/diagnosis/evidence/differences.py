@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from itertools import zip_longest
 
-from orchestrator.core.diagnosis.evidence.traces import RECENT_S, Lead, Rank, Traces
-from orchestrator.core.diagnosis.observations.file_states import Condition
+from orchestrator.core.diagnosis.evidence.traces import Lead, Rank, Traces
+from orchestrator.core.diagnosis.observations.file_states import RECENT_S, Condition
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.compare import compare, compare_over_time

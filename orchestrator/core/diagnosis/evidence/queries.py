@@ -2,32 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from orchestrator.core.diagnosis.evidence.differences import compare_with_past
 from orchestrator.core.diagnosis.evidence.traces import Traces
 from orchestrator.core.diagnosis.observations.file_states import file_states_query
 from orchestrator.core.diagnosis.observations.stored_pods import stored_pods_query
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict
+from orchestrator.core.diagnosis.wording import causes_in_files
 from orchestrator.core.model.call import Script
-from orchestrator.core.settings.value import MasterSettings
 
-_KEY_FLAGS = {
-    "cert-file": "key-file",
-    "peer-cert-file": "peer-key-file",
-    "tls-cert-file": "tls-private-key-file",
-    "etcd-certfile": "etcd-keyfile",
-    "kubelet-client-certificate": "kubelet-client-key",
-    "proxy-client-cert-file": "proxy-client-key-file",
-    "cluster-signing-cert-file": "cluster-signing-key-file",
-}
-"""Maps each certificate flag to the flag for its key."""
 _SELF_EXPLAINING = (Remedy.CONTINUE_RUN, Remedy.DISARM, Remedy.COMPARE_DATA)
 
 
 def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
     """Return False where no file or flag can add anything: for an open run, corrupt data or a disk measured as slow."""
+    if causes_in_files(traces.state, verdict):  # the diagnosis has named the files, and `put-back` compares them
+        return False
     slow = {service.host for service in traces.state.services if service.kind is ServiceKind.DISK and service.fault}
     return verdict.step not in _SELF_EXPLAINING and not slow.issuperset(traces.suffering)
 
@@ -42,19 +32,9 @@ def has_confirmed_cause(state: ClusterState, verdict: Verdict) -> bool:
 
 
 def file_queries(traces: Traces) -> dict[str, Script]:
-    queries = {}
-    for name, settings in traces.settings.items():
-        host = traces.observations.inventory.host(name)
-        logins = {path for path, problem in traces.observations.facts[name].needs.logins if not problem}
-        files = traces.named_files(name) | logins
-        queries[name] = file_states_query(host, traces.observations.facts[name], files, _key_pairs(settings))
-    return queries
-
-
-def _key_pairs(settings: MasterSettings) -> Iterator[tuple[str, str]]:
-    for component in settings.components.values():
-        for certificate_flag, key_flag in _KEY_FLAGS.items():
-            yield from zip(component.values(certificate_flag), component.values(key_flag), strict=False)
+    observations = traces.observations
+    unread = (name for name in traces.settings if name not in observations.files)
+    return {name: file_states_query(observations.inventory.host(name), observations.facts[name]) for name in unread}
 
 
 def mirror_queries(traces: Traces) -> dict[str, Script]:

@@ -9,17 +9,13 @@ from enum import IntEnum, auto
 from functools import cached_property
 from typing import NamedTuple
 
-from orchestrator.core.diagnosis.observations.file_states import FileStates
+from orchestrator.core.diagnosis.observations.file_states import FileStates, flag_files
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind, Weight
-from orchestrator.core.hosts.flags import input_files
 from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.settings.snapshot import SnapshotSettings
-from orchestrator.core.settings.value import KUBELET, MasterSettings, host_settings
+from orchestrator.core.settings.value import MasterSettings, host_settings
 from orchestrator.errors import NextStep
-
-RECENT_S = 7 * 24 * 3600
-"""A changed file does no harm until its reader restarts, which may be days later."""
 
 
 class Rank(IntEnum):
@@ -116,9 +112,7 @@ class Traces:
         return self.files.get(host, FileStates())
 
     def named_files(self, host: str) -> set[str]:
-        """Return the files that a host's flags refer to. Skip kubelet's, because one is needed only for bootstrap."""
-        components = [component for name, component in self.settings[host].components.items() if name != KUBELET]
-        return {path for component in components for path in input_files(component.flags or ())}
+        return flag_files(self.settings[host])
 
     def peers_of(self, host: str) -> list[str]:
         """Return the other hosts with the same role."""

@@ -4,19 +4,33 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.completion import runtime_unit
 from orchestrator.core.hosts.distro import service_name, unit_of
+from orchestrator.core.hosts.flags import input_files
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
+from orchestrator.core.settings.value import KUBELET, MasterSettings, host_settings
 from orchestrator.core.text import printable, to_int
 
+RECENT_S = 7 * 24 * 3600
+"""A changed file does no harm until its reader restarts, which may be days later."""
+_KEY_FLAGS = {
+    "cert-file": "key-file",
+    "peer-cert-file": "peer-key-file",
+    "tls-cert-file": "tls-private-key-file",
+    "etcd-certfile": "etcd-keyfile",
+    "kubelet-client-certificate": "kubelet-client-key",
+    "proxy-client-cert-file": "proxy-client-key-file",
+    "cluster-signing-cert-file": "cluster-signing-key-file",
+}
+"""Maps each certificate flag to the flag for its key."""
 _MAX_FILES = 300
 _MAX_STEPS = 2000
 _SETUP_S = 30
@@ -71,7 +85,24 @@ class FileStates:
         return self.files[path].sha256 if path in self.files else ""
 
 
-def file_states_query(host: Host, facts: HostFacts, files: Iterable[str], pairs: Iterable[tuple[str, str]]) -> Script:
+def flag_files(settings: MasterSettings) -> set[str]:
+    """Return the files that a host's flags refer to. Skip kubelet's, because one is needed only for bootstrap."""
+    components = [component for name, component in settings.components.items() if name != KUBELET]
+    return {path for component in components for path in input_files(component.flags or ())}
+
+
+def _key_pairs(settings: MasterSettings) -> Iterator[tuple[str, str]]:
+    for component in settings.components.values():
+        for certificate_flag, key_flag in _KEY_FLAGS.items():
+            yield from zip(component.values(certificate_flag), component.values(key_flag), strict=False)
+
+
+def file_states_query(host: Host, facts: HostFacts) -> Script:
+    settings = host_settings(facts)
+    logins = {path for path, problem in facts.needs.logins if not problem}
+    if facts.needs.logins and not logins:
+        logins = {host.paths.kubeconfig}
+    files = flag_files(settings) | logins
     units = [unit_of(host, component) for component in ControlPlaneComponent]
     units.append(service_name(runtime_unit(host, facts)))
     values: dict[str, str | tuple[str, ...]] = {
@@ -79,7 +110,7 @@ def file_states_query(host: Host, facts: HostFacts, files: Iterable[str], pairs:
         "manifests": host.paths.manifests,
         "kubelet": service_name(host.units.kubelet),
         "units": "\n".join(units),
-        "pairs": "\n".join(f"{certificate} {key}" for certificate, key in pairs),
+        "pairs": "\n".join(f"{certificate} {key}" for certificate, key in _key_pairs(settings)),
         "files": (host.paths.hosts, *sorted(files)[:_MAX_FILES]),
     }
     return Script(file="observe/file_states.sh", values=values, timeout_s=timeouts.QUERY_S)

@@ -49,6 +49,14 @@ class ApiEndpoint:
 
 
 @dataclass(frozen=True, slots=True)
+class DeletedMount:
+    """A directory that a process mounts, and that was deleted. ``root`` is its path within its filesystem."""
+
+    process: str
+    root: str
+
+
+@dataclass(frozen=True, slots=True)
 class HostHealth:
     """The health of one host. None, or a missing entry, means unknown.
 
@@ -80,6 +88,7 @@ class HostHealth:
     unelected: frozenset[str] = frozenset()
     has_kubectl: bool = False
     master_leases: MasterLeases | None = None
+    deleted_mounts: tuple[DeletedMount, ...] = ()
 
     @property
     def slow_sync_s(self) -> float:
@@ -137,6 +146,7 @@ def read_host_health(facts: Mapping[str, str]) -> HostHealth:
         },
         login_certificates=parse_certificates(facts.get("login_certificate", ""), 1),
         etcdctl=facts.get("etcdctl", "").strip(),
+        deleted_mounts=tuple(DeletedMount(*map(printable, row)) for row in _rows(facts.get("deleted_mounts", ""), 2)),
     )
 
 

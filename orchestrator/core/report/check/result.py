@@ -13,7 +13,7 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.findings import told_findings
 from orchestrator.core.diagnosis.state import Data, Indication, ServiceKind
 from orchestrator.core.diagnosis.verdict import Question, Remedy, is_healthy
-from orchestrator.core.diagnosis.wording import told_causes
+from orchestrator.core.diagnosis.wording import causes_in_files, told_causes
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
 from orchestrator.core.report.check.cluster_state import StateEntry, state_json
@@ -33,6 +33,23 @@ _IN_TABLE = (
 _IN_ERROR = (Check.NO_ANSWER, Check.SLOW_HOST)
 _OF_TWO_CLUSTERS = (Check.CLIENT_CA, Check.SERVICE_ACCOUNT_KEYS, Check.SETTINGS_DIFFER)
 """A reinstalled master fails these checks. Their remedy, to copy files, would contradict the verdict."""
+_OF_LOST_FILES = (
+    Check.API_DOWN,
+    Check.API_LOGIN,
+    Check.API_READS,
+    Check.CERTIFICATE_UNREAD,
+    Check.CERTIFICATES,
+    Check.CONTROLLER_DOWN,
+    Check.ETCD_DOWN,
+    Check.MANIFEST,
+    Check.MEMBER_REFUSES,
+    Check.MISSING_FILE,
+    Check.PEER_PORT,
+    Check.POD_NOT_READY,
+    Check.STATIC_POD_MISSING,
+    *_OF_TWO_CLUSTERS,
+)
+"""The checks that a host fails because of files that the diagnosis has named."""
 _ONLY_FOR_A_RESTORE = (
     Check.BLIND_PODS,
     Check.CLUSTER_API,
@@ -120,6 +137,8 @@ class CheckResult(Suggesting):
         is_blocker = finding.severity is Severity.BLOCK
         if finding.name in _IN_ERROR:
             return is_blocker and isinstance(self.error, UnreachableError | LoginError)
+        if finding.name in _OF_LOST_FILES and self._follows_from_files(finding):
+            return True
         if finding.name in _OF_TWO_CLUSTERS and self._is_to_be_reset(finding.host):
             return True
         if is_blocker:
@@ -136,6 +155,10 @@ class CheckResult(Suggesting):
         if finding.name in _ONLY_FOR_A_RESTORE:
             return not is_restore_in_view(self.diagnosis)
         return finding.name in _IN_TABLE
+
+    def _follows_from_files(self, finding: Finding) -> bool:
+        hosts = causes_in_files(self.diagnosis.state, self.diagnosis.verdict)
+        return all(host in hosts for host in finding.hosts or (finding.host,))
 
     def _is_to_be_reset(self, host: str) -> bool:
         verdict = self.diagnosis.verdict

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.backups.catalog import archive_directory
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.leaders.wording import first_release_step, leader_commands
@@ -364,8 +363,8 @@ def _next_without_quorum(plan: Plan) -> NextStep:
 def _next_after_success(plan: Plan) -> NextStep:
     if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
-    if plan.kind is PlanKind.PUT_BACK:
-        return _next_after_put_back(plan)
+    if plan.kind is PlanKind.PUT_BACK:  # it knows which member may start, and which must join or be restored
+        return suggest_command("check", without=None)
     if plan.kind.reverts_a_run and plan.steps_named(StepName.COMMIT_OLD_FILES):
         return suggest_command("check")
     if plan.kind is PlanKind.UNLOCK:  # the run may have been abandoned because the cluster is down
@@ -375,19 +374,6 @@ def _next_after_success(plan: Plan) -> NextStep:
     if plan.inventory.left_out and plan.kind is PlanKind.JOIN:  # the next master may need a repair or a new machine
         return suggest_command("check", gone=None)
     return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
-
-
-def _next_after_put_back(plan: Plan) -> NextStep:
-    """Return the command to suggest once `put-back` has written the archived files to the masters.
-
-    If the other masters have a quorum, the command is `join`. Otherwise it restores the backup that is stored next to
-    the archive.
-    """
-    written = [step.host for step in plan.steps_named(StepName.COMMIT_FILES)]
-    alive = [master.host for master in plan.facts if master.cluster_id and master.host not in written]
-    if 2 * len(alive) > len(plan.masters):
-        return suggest_command("join", written[0])
-    return suggest_command("restore", snapshot=archive_directory(plan.archive_address), without=absent_hosts(plan))
 
 
 def _lacks_quorum(plan: Plan) -> bool:
@@ -411,7 +397,10 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     if plan.kind is PlanKind.SCHEDULE:
         return "written: the masters' schedules are as shown; this command did not take a backup"
     if plan.kind is PlanKind.PUT_BACK:
-        return "written: all files match the archive; no service was started"
+        hosts = join_names([step.host for step in plan.steps_named(StepName.COMMIT_FILES)])
+        return f"written: the files of {hosts}; no service was started or stopped"
+    if plan.undoes and not plan.rebuild and (steps := plan.steps_named(StepName.COMMIT_OLD_FILES)):
+        return f"rolled back: the files of {join_names([step.host for step in steps])} are as before run {plan.undoes}"
     if plan.kind is PlanKind.JOIN:
         return "rejoined: the etcd member has the same data as the other members"
     verdict = "restored: the snapshot's data was verified on every etcd member"

@@ -10,7 +10,6 @@ import pytest
 from orchestrator.core.backups.host_changes import (
     FileState,
     compare_with_host,
-    file_state_rows,
     find_directory_conflict,
     find_foreign_file,
     parse_host_paths,
@@ -21,7 +20,7 @@ from orchestrator.core.backups.host_files import ArchiveMetadata, FileKind, Host
 CA, KEY = "/etc/kubernetes/pki/ca.crt", "/etc/kubernetes/pki/ca.key"
 SHA256 = sha256(b"key").hexdigest()
 FILE = HostFile(KEY, FileKind.FILE, 0o600, 998, 998, "etcd", "etcd", "etc_t", content=b"key")
-LINE = f"regular file\t600 etcd 101 etcd 102\tetc_t\t{SHA256}\t{KEY}"
+LINE = f"regular file\t600 etcd 101 etcd 102 1700000000\tetc_t\t{SHA256}\t{KEY}"
 
 
 def state(line: str, file: HostFile = FILE) -> FileState:
@@ -82,18 +81,6 @@ def test_host_of_another_cluster_shares_no_file() -> None:
     assert find_foreign_file(metadata, parse_host_paths(renewed)) == "", "only the key was replaced since then"
 
 
-def test_rows_list_files_to_write_and_count_the_rest() -> None:
-    states = {
-        "master-1": {CA: FileState.SAME, KEY: FileState.DIFFERENT, "/etc/a": FileState.SAME},
-        "master-2": {CA: FileState.MISSING, KEY: FileState.MISSING, "/etc/a": FileState.MISSING},
-    }
-    assert list(file_state_rows(states, ("master-3",))) == [
-        ("STATE", "PATH", "MASTERS"),
-        ("missing", "/etc/a", "master-2"),
-        ("missing", CA, "master-2"),
-        ("missing", KEY, "master-2"),
-        ("different", KEY, "master-1"),
-        ("same", "2 paths", "master-1"),
-        ("unknown", "not in the archive", "master-3"),
-    ]
+def test_only_missing_and_different_paths_are_written() -> None:
+    states = {"master-1": {CA: FileState.SAME, KEY: FileState.DIFFERENT, "/etc/a": FileState.SAME}}
     assert paths_to_write(states["master-1"]) == (KEY,)

@@ -1,0 +1,214 @@
+"""Choose the files that `put-back` writes on one master.
+
+An archive is older than the master's files, and a master that works needs none of it. So a file returns only if it is
+missing, or if the diagnosis names it. Some files never return, because they would break what still works.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import StrEnum
+from hashlib import sha256
+
+from orchestrator.core.backups.host_changes import FileState, HostPaths, compare_with_host
+from orchestrator.core.backups.host_files import FileKind, HostFile
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
+from orchestrator.frozen import Frozen
+
+_PAIR_SUFFIX = re.compile(r"(-key\.pem|\.(crt|cert|key|pub|pem))$")
+_AUTHORITY = re.compile(r"[/-]ca$")
+
+
+class Reason(StrEnum):
+    """Why a file is written, or kept."""
+
+    MISSING = "missing"
+    FAULT = "fault"
+    PAIR = "pair"
+    OVERRIDE = "override"
+    NOT_THE_FAULT = "not-the-fault"
+    UNNEEDED_MANIFEST = "unneeded-manifest"
+    PEER_DIFFERS = "peer-differs"
+    EXPIRED = "expired"
+    OTHER_DATA = "other-data"
+    SECOND_MANIFEST = "second-manifest"
+
+    @property
+    def writes(self) -> bool:
+        return self in (Reason.MISSING, Reason.FAULT, Reason.PAIR, Reason.OVERRIDE)
+
+    @property
+    def can_override(self) -> bool:
+        return self in (Reason.NOT_THE_FAULT, Reason.UNNEEDED_MANIFEST)
+
+
+class Side(StrEnum):
+    MASTER = "master"
+    ARCHIVE = "archive"
+
+
+class FileChoice(Frozen):
+    """What `put-back` does with a path that is missing or different.
+
+    Attributes:
+        is_written: Whether the archive's version is written.
+        newer: Whose version was modified later; null if the master has none, or the times are equal.
+        detail: The peer that has another file, or the directory that has etcd's current data.
+    """
+
+    is_written: bool
+    reason: Reason
+    newer: Side | None = None
+    detail: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchivedFiles:
+    """One master's files in an archive.
+
+    Attributes:
+        pods: The valid manifests in kubelet's directory, by path.
+        expired: The certificates and kubeconfigs that have expired.
+        shared: The files that all masters must have in common, besides the CAs.
+    """
+
+    files: tuple[HostFile, ...]
+    pods: Mapping[str, StaticPod] = field(default_factory=dict)
+    expired: frozenset[str] = frozenset()
+    shared: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class Damage:
+    """What the diagnosis says of one master.
+
+    Attributes:
+        paths: The files that it names as the fault.
+        lacks_manifest: Whether a component has no valid manifest.
+        needs_pods: Whether something is broken that a missing manifest could explain.
+        current_data: The member directory that was written last, if the master's settings no longer show it.
+    """
+
+    paths: frozenset[str] = frozenset()
+    lacks_manifest: bool = False
+    needs_pods: bool = False
+    current_data: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class FileChooser:
+    """``peers`` has, for each other master, the sha256 of its files that are not at fault."""
+
+    archived: ArchivedFiles
+    found: HostPaths
+    facts: HostFacts
+    manifests: str
+    damage: Damage
+    peers: Mapping[str, Mapping[str, str]]
+
+    def choose(self, *, reverts_all: bool = False) -> dict[str, FileChoice]:
+        """Return the choice for each path that is missing or different."""
+        states = compare_with_host(self.archived.files, self.found)
+        files = [file for file in self.archived.files if states[file.path] is not FileState.SAME]
+        reasons = {file.path: self._reason(file, reverts_all=reverts_all) for file in files}
+        # A renewal makes a new key, so a certificate and its key are written or kept together.
+        written_pairs = {_pair_name(path) for path, reason in reasons.items() if reason.writes}
+        vetoes = {}
+        for file in self.archived.files:
+            if veto := self._veto(file, states[file.path]):
+                vetoes[_pair_name(file.path)] = veto
+        choices = {}
+        for file in files:
+            reason = reasons[file.path]
+            detail = ""
+            if not reason.writes and _pair_name(file.path) in written_pairs:
+                reason = Reason.PAIR
+            if reason.writes and _pair_name(file.path) in vetoes:
+                reason, detail = vetoes[_pair_name(file.path)]
+            newer = self._newer_side(file)
+            choices[file.path] = FileChoice(is_written=reason.writes, reason=reason, newer=newer, detail=detail)
+        return choices
+
+    @property
+    def faulty_paths(self) -> set[str]:
+        """The paths whose return would repair the fault. A lost manifest has the name that the archive gives it."""
+        paths = set(self.damage.paths)
+        if self.damage.lacks_manifest:
+            present = {None, *(pod.component for pod in self.facts.pods)}
+            if self.facts.member.config is None:
+                present.discard(ControlPlaneComponent.ETCD)
+            paths |= {path for path, pod in self.archived.pods.items() if pod.component not in present}
+        return paths
+
+    def _reason(self, file: HostFile, *, reverts_all: bool) -> Reason:
+        is_missing = file.path not in self.found.existing
+        is_manifest = posixpath.dirname(file.path) == self.manifests.rstrip("/")
+        if is_missing and (self.damage.needs_pods or not is_manifest):
+            return Reason.MISSING
+        if file.path in self.faulty_paths:
+            return Reason.FAULT
+        if reverts_all:
+            return Reason.OVERRIDE
+        return Reason.UNNEEDED_MANIFEST if is_missing else Reason.NOT_THE_FAULT
+
+    def _veto(self, file: HostFile, state: FileState) -> tuple[Reason, str] | None:
+        """Return why the file must not be written, even with the override."""
+        if peer := self._peer_with_other(file):
+            return Reason.PEER_DIFFERS, peer
+        if state is FileState.DIFFERENT and file.path in self.archived.expired and self._may_be_valid(file.path):
+            return Reason.EXPIRED, ""
+        pod = self.archived.pods.get(file.path)
+        if pod is None or pod.component is None:
+            return None
+        if pod.component is ControlPlaneComponent.ETCD and (data := self._other_data(pod)):
+            return Reason.OTHER_DATA, data
+        for other in self.facts.pods:
+            is_beside = posixpath.dirname(other.path) == posixpath.dirname(file.path) and other.path != file.path
+            if is_beside and other.component is pod.component and state is FileState.MISSING:
+                return Reason.SECOND_MANIFEST, other.path
+        return None
+
+    def _peer_with_other(self, file: HostFile) -> str | None:
+        is_shared = file.path in self.archived.shared or _AUTHORITY.search(_pair_name(file.path))
+        if not is_shared or file.kind is not FileKind.FILE:
+            return None
+        digest = sha256(file.content).hexdigest()
+        return next((peer for peer, hashes in self.peers.items() if hashes.get(file.path, digest) != digest), None)
+
+    def _may_be_valid(self, path: str) -> bool:
+        """The facts do not cover every certificate, and one that was not read counts as valid."""
+        known = (*self.facts.member.trust.certificates, *self.facts.needs.certificates)
+        is_invalid = any(each.path == path and each.state in ("expired", "unread") for each in known)
+        return not is_invalid and path not in self.damage.paths
+
+    def _other_data(self, pod: StaticPod) -> str | None:
+        """Return the directory with the member's data, if the archived manifest names another."""
+        etcd = self.facts.member.config
+        current = self.facts.volume.open_member or self.damage.current_data
+        if etcd and not current and self.facts.volume.members_on_disk:
+            current = etcd.member_path
+        if not current or f"{current}/".startswith(f"{posixpath.normpath(pod.data)}/member/"):
+            return None
+        is_unchanged = any(live.component is pod.component and live.data == pod.data for live in self.facts.pods)
+        return None if is_unchanged else current
+
+    def _newer_side(self, file: HostFile) -> Side | None:
+        existing = self.found.existing.get(file.path)
+        if existing is None or existing.modified_s in (0, file.modified_s):
+            return None
+        return Side.MASTER if existing.modified_s > file.modified_s else Side.ARCHIVE
+
+
+def _pair_name(path: str) -> str:
+    """Return what a certificate's path has in common with its key's: `ca.crt` and `ca.key`, `ca.pem` and `ca-key.pem`."""
+    return _PAIR_SUFFIX.sub("", path)
+
+
+def in_writing_order(choices: Mapping[str, FileChoice], manifests: str) -> tuple[str, ...]:
+    """Put each directory before its content, and the manifests last, because kubelet starts their pods at once."""
+    written = sorted(path for path, choice in choices.items() if choice.is_written)
+    return tuple(sorted(written, key=lambda path: posixpath.dirname(path) == manifests.rstrip("/")))
