@@ -2,7 +2,8 @@
 # values: data member [seek] [wal] [image] [full_image] [program] prefix [encryption] [needs] [hung] [runtime] shared...
 # values: client_url client_address peer_url peer_address peer_ca peer_cert peer_key client_ca client_cert client_key
 # values: [etcd_urls] [api_ca] [api_cert] [api_key] [port] [api_addresses] [kubeconfigs]
-#   seek         not empty if the path MEMBER is a guess; if DATA has exactly one member directory, that one is used
+#   seek         not empty if the path MEMBER is a guess; if DATA has exactly one database, or else one member directory,
+#                that one is used
 #   wal          the WAL directory, if it is separate from MEMBER
 #   image        the image of etcd's pod; FULL_IMAGE is its name with registry and tag
 #   program      the etcd binary, if it is installed on the host
@@ -31,6 +32,12 @@ resolve_links() { readlink -f "$1" || echo "$1"; }
 find_members() {
     for db in "$data"/member/snap/db "$data"/*/member/snap/db "$member/snap/db"; do
         if [ -e "$db" ]; then echo "$(resolve_links "${db%/member/snap/db}")/member"; fi
+    done | sort -u
+}
+
+find_remains() { # Prints the member directories, whatever is left in them.
+    for directory in "$data"/member "$data"/*/member; do
+        if [ -d "$directory" ]; then echo "$(resolve_links "${directory%/member}")/member"; fi
     done | sort -u
 }
 
@@ -211,8 +218,9 @@ installation_facts() { # SHARED_FILE...
 # Report the paths behind symbolic links, because a rename must stay on the disk that holds the data.
 data=$(resolve_links "$data")
 members=$(find_members)
-if [ -n "$seek" ] && [ -n "$members" ] && [ "$(echo "$members" | wc -l)" -eq 1 ]; then
-    member=$members
+if [ -n "$seek" ]; then
+    candidates=${members:-$(find_remains)}
+    if [ -n "$candidates" ] && [ "$(echo "$candidates" | wc -l)" -eq 1 ]; then member=$candidates; fi
 fi
 member=$(resolve_links "${member%/*}")/${member##*/} # Resolve only the parent directory.
 if [ -n "$wal" ]; then wal=$(resolve_links "$wal"); fi

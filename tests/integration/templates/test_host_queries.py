@@ -287,6 +287,14 @@ def test_missing_data_directory_has_a_disk_unless_its_own_is_not_mounted(host: F
     assert not host.facts("observe/volume.sh", **values).get("parent_disk", "").strip()
 
 
+@pytest.mark.parametrize("remains", ["snap/db", "wal/0.wal", "."])
+def test_member_in_a_subdirectory_is_found_by_any_remains(host: FakeHost, remains: str) -> None:
+    data = host.root / "volume"
+    (data / "db/member" / remains).mkdir(parents=True)
+    values = volume_values(data, data / "member", "http://127.0.0.1:1", "http://127.0.0.1:1")
+    assert f"member {data}/db/member\n" in host.facts("observe/volume.sh", **values | {"seek": "yes"})["real_paths"]
+
+
 def test_empty_file_does_not_count_as_installed(host: FakeHost) -> None:
     paths = [host.root / name for name in ("a key", "empty", "absent")]
     paths[0].write_text("key")
