@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -195,3 +196,17 @@ def test_no_text_has_a_placeholder_for_the_inventory():
         if isinstance(node, ast.Constant) and isinstance(node.value, str)
     ]
     assert [text for text in texts if re.search(r"(?<!ORCHESTRATOR_)(?<!ANSIBLE_)INVENTORY|-i FILE", text)] == []
+
+
+@pytest.mark.parametrize(
+    ("typed", "command", "is_kept"),
+    [("check", "check", True), ("check", "restore", False), ("restore", "check", False), ("restore", "restore", True)],
+)
+def test_require_healthy_carries_over_only_with_its_meaning(typed, command, is_kept):
+    line = render_after(f"{typed} -i a.yml --require-healthy")(suggest_variant(command))
+    assert ("--require-healthy" in line) == is_kept
+
+
+def test_command_after_one_on_a_host_names_the_default_inventory():
+    step = replace(suggest_external("ssh", "host"), commands=("true",), then=(suggest_command("check"),))
+    assert render(step, choices_of("put-back --from latest"), "a.yml") == "ssh host true && orchestrator check -i a.yml"
