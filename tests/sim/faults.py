@@ -78,6 +78,7 @@ OUTSIDE_THE_PLAN = (
     "observe/host_pods.sh",
     "observe/nodes.sh",
     "workers/is_api_reachable.sh",  # `restart-workers` also asks before it has a plan
+    "observe/files.sh",
     "observe/is_finished.sh",
     "observe/last_words.sh",
     "observe/leftovers.sh",

@@ -124,6 +124,12 @@ async def is_finished(world: World, host: SimHost, call: ScriptCall) -> int:
     return 0 if host.disk.is_file(f"{call['state']}/{call['run']}/finished") else 1
 
 
+async def list_files(world: World, host: SimHost, call: ScriptCall) -> int:
+    for path in filter(host.disk.is_file, call.args):
+        call.output.append(f"regular file\t600 root 0 root 0 0\t?\t{host.disk.sha256(path)}\t{path}")
+    return 0
+
+
 PUT_BACK_ACTIONS: dict[str, SimScript] = {
     "commit/files.sh": write,
     "commit/old-files.sh": restore_old_files,
@@ -132,6 +138,7 @@ PUT_BACK_ACTIONS: dict[str, SimScript] = {
 PUT_BACK_PROBES: dict[str, SimScript] = {
     "commit/is_in_place.sh": is_in_place,
     "commit/is_old_files.sh": is_old,
+    "observe/files.sh": list_files,
     "observe/is_finished.sh": is_finished,
     "stage/is_unpacked.sh": is_unpacked,
 }

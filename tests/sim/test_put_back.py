@@ -119,7 +119,7 @@ def test_undo_that_skips_old_files_is_caught(monkeypatch: pytest.MonkeyPatch) ->
     assert [text for text in run_put_back("abort", {last: Fault(FaultKind.DONE)})[1] if " has " in text]
 
 
-def test_abort_needs_stopped_services(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_abort_needs_the_same_units_stopped_as_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(laptop, "OBSERVED", OBSERVED)
 
     before_release = len(calls()) - 3
@@ -132,4 +132,5 @@ def test_abort_needs_stopped_services(monkeypatch: pytest.MonkeyPatch) -> None:
 
     error = run_in_virtual_time(main())
     assert error is not None
-    assert "systemctl stop kublr.service kublr-kubelet.service" in error.message
+    assert error.message.startswith("master-1, master-3: ")
+    assert "systemctl stop kublr.service;" in error.message

@@ -13,9 +13,11 @@ from orchestrator.app.diagnosis.gather import (
     first_observations,
     investigate,
     with_archives,
+    with_runs,
 )
+from orchestrator.app.runs.listing import read_history
 from orchestrator.app.session import checking
-from orchestrator.app.session.authorities import compare_ca, compare_live_ca, remember_authorities
+from orchestrator.app.session.authorities import compare_ca, compare_live_ca, read_authorities, remember_authorities
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import report_full_database
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -26,6 +28,7 @@ from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_directories, query_schedules
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
+from orchestrator.core.checks.origin import is_of_these_masters
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
@@ -90,11 +93,17 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         *check_agreement(cluster.inventory, observations.facts),
         *check_configured_version(configured, observations.facts),
     )
+    observations = await with_runs(cluster, observations, read_history)
     observations = await investigate(cluster, observations, list_store=request.list_store)
     other_ca, unlisted = await asyncio.gather(
         _compare_ca(cluster, observations, scan), find_unlisted_nodes(cluster, observations)
     )
     findings += other_ca + unlisted
+    if source and scan:
+        masters = list(observations.masters.values())
+        has_their_ca = bool(read_authorities(scan.outlines)) and not other_ca
+        is_ours = is_of_these_masters(scan.facts, masters, source.metadata, has_their_ca=has_their_ca)
+        observations = replace(observations, is_snapshot_ours=is_ours)
     observations = await with_archives(cluster, observations, findings)
     observations = await _prepare_advice(observations, diagnose(observations, findings), request, source, session)
     diagnosis = diagnose(observations, findings)

@@ -10,6 +10,7 @@ from typing import TypeVar
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
 from orchestrator.app.session.old_workers import compare_with_nodes
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.sources.catalog import (
     Schedules,
     find_local_backups,
@@ -38,8 +39,9 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.settings.upgrade import Versions
-from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S
+from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S, QUERY_S
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
@@ -48,6 +50,7 @@ _USUAL_UNLISTED_NODES = 500
 
 ListStore = Callable[[], Awaitable[Mapping[str, StoredBackup]]]
 """Lists a further place with backups, by address. It is called only if the diagnosis may need one."""
+ReadHistory = Callable[[Cluster], Awaitable[RunHistory]]
 _Key = TypeVar("_Key", bound=str | tuple[str, str])
 _Answer = TypeVar("_Answer")
 
@@ -65,6 +68,20 @@ def first_observations(
         is_aided=cluster.distro.etcd.aided,
         now_s=cluster.clock.time(),
     )
+
+
+async def with_runs(cluster: Cluster, observations: Observations, read_history: ReadHistory) -> Observations:
+    """Read the records of past runs if a master or kube-system is missing. A restore may explain either."""
+    views = [facts.member.live for facts in observations.membership.serving.values() if facts.member.live]
+    is_complete = sum(not live.lacks_kube_system for live in views) == len(observations.master_hosts)
+    has_runs = any(facts.markers.attempts for facts in observations.masters.values())
+    if is_complete or observations.open_run or not has_runs:
+        return observations
+    history = await optional(read_history(cluster), QUERY_S)
+    if isinstance(history, Unavailable):
+        cluster.reporter.note(f"the records of past runs were not read: {history.reason}")
+        return observations
+    return replace(observations, runs=history.runs)
 
 
 async def examine(cluster: Cluster, observations: Observations, *, tests_api: bool = True) -> Observations:
@@ -177,10 +194,12 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
     return replace(observations, backups={**observations.backups, **found}, backup_doubts=doubts)
 
 
-async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
+async def diagnose_control_plane(cluster: Cluster, read_history: ReadHistory | None = None) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
     observations = await examine(cluster, first_observations(cluster, observation))
+    if read_history:
+        observations = await with_runs(cluster, observations, read_history)
     observations = await investigate(cluster, observations, backups_s=COMPARE_FILES_S)
     # What would block a restore depends on options that only `check` and `plan` have.
     findings = check_all(cluster.inventory, None, observations.facts, frozenset())

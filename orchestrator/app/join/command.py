@@ -13,6 +13,7 @@ from orchestrator.app.restore.checks import describe_tool
 from orchestrator.app.restore.relay_links import discover_relay_links
 from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.extension import RunExtension
+from orchestrator.app.runs.listing import read_history
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
@@ -154,7 +155,7 @@ async def _refuse_or_advise(cluster: Cluster, findings: tuple[Finding, ...]) -> 
 
 
 async def _diagnose(cluster: Cluster) -> tuple[Diagnosis, list[Finding]]:
-    diagnosis = await diagnose_control_plane(cluster)
+    diagnosis = await diagnose_control_plane(cluster, read_history)
     return diagnosis, list(verdict_findings(diagnosis))
 
 

@@ -14,6 +14,7 @@ from orchestrator.app.put_back.host_files import require_own_archive
 from orchestrator.app.put_back.source import ArchiveSource, find_earlier, open_source
 from orchestrator.app.put_back.units import refuse_running, suggest_start
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.listing import read_history
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan
@@ -70,7 +71,7 @@ async def put_back(request: PutBackRequest, session: Session) -> CompletedRun | 
 
 
 def _as_dry_run(planned: PutBackPlan) -> PutBackPlan:
-    """A unit that must be stopped first is only a warning here, and its command precedes the real run."""
+    """Turn the refusal over a running unit into a warning, whose command precedes the real run."""
     run = suggest_variant("put-back")
     if planned.refusal is None or planned.refusal.next_step is None:
         return replace(planned, next_step=run)
@@ -95,7 +96,7 @@ async def plan_put_back(
     observation = await cluster.observe(names)
     refusals.refuse_locked(observation)
     cluster.reporter.note("looking for the fault")
-    diagnosis = await diagnose_control_plane(cluster)
+    diagnosis = await diagnose_control_plane(cluster, read_history)
     damaged = DamagedCluster(cluster, {name: observation.facts_by_host[name] for name in names}, diagnosis.state)
     chosen = await damaged.choose_files(archive, reverts_all=Check.FILES_DIFFER in overrides)
     shown = PutBackPlan(

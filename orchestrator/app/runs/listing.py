@@ -53,7 +53,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     cluster = await session.cluster(needs=())
     run_and_plan = await find_run_and_plan(cluster, run)
     if run_and_plan is None:
-        diagnosing = optional(diagnose_control_plane(cluster), timeouts.DIAGNOSIS_S)
+        diagnosing = optional(diagnose_control_plane(cluster, read_history), timeouts.DIAGNOSIS_S)
         runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnosing)
         runs = replace(runs, parked_pods=await find_parked_after_runs(cluster, runs.history.runs))
         if isinstance(diagnosis, Unavailable):

@@ -141,7 +141,7 @@ async def _list_scheduled(
 
 
 def _newest_first(files: Mapping[str, Location], cluster: Cluster) -> dict[ArchiveName, Location]:
-    """An archive that is dated in the future would stay the newest for ever, so it comes last."""
+    """Put an archive that is dated in the future last, because it would stay the newest for ever."""
     latest_s = cluster.clock.time() + MAX_CLOCK_AHEAD_S
     names = parse_archive_names(files, cluster.inventory.cluster)
     names.sort(key=lambda name: (name.saved_s <= latest_s, name.saved_s), reverse=True)

@@ -46,6 +46,15 @@ def is_own_snapshot(
     return "yes" in disk_answers or _records_our_ca(metadata_text, snapshot, masters)
 
 
+def is_of_these_masters(
+    snapshot: SnapshotFacts, masters: Sequence[HostFacts], metadata_text: bytes, *, has_their_ca: bool
+) -> bool:
+    """Decide without etcd's data, which may have been lost. Clusters may share a CA, so a peer URL must match too."""
+    recorded = {url for member in snapshot.members for url in member.peer_urls}
+    is_listed = any(facts.member.config and facts.member.config.peer_url in recorded for facts in masters)
+    return (has_their_ca and is_listed) or _records_our_ca(metadata_text, snapshot, masters)
+
+
 def is_data_of_master(snapshot: SnapshotFacts, root_ca_sha256: str, facts: HostFacts) -> bool:
     """Return whether salvaged data has this master's CA and, because clusters may share a CA, its peer URL."""
     etcd = facts.member.config

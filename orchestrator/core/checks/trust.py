@@ -137,7 +137,7 @@ def check_shared_credentials(masters: Iterable[tuple[Host, HostFacts]]) -> Itera
     servers = {host: found for host, found in settings.items() if API_SERVER in found.components}
 
     def group_by(flags: Sequence[str]) -> list[list[str]]:
-        """A file that is missing is not a different one, and has its own check."""
+        """Skip a master that lacks one of the files, which another check reports."""
         complete = [host for host in servers if _has_files(hashed[host], flags)]
         return _group_by_files({host: servers[host] for host in complete}, flags)
 

@@ -57,7 +57,7 @@ class Diagnosis:
     @property
     def candidates(self) -> tuple[Source, ...]:
         is_unexplained = self.verdict.step is Question.WHAT_IS_THE_CAUSE and not self.state.has_quorum
-        if self.state.misplacements:
+        if self.state.misplacements or self.verdict.step is Remedy.PUT_BACK:
             return ()
         is_in_doubt = any(source.is_forked or source.way_back for source in self.state.candidates)
         matters = self.verdict.chooses_data or is_unexplained or is_in_doubt

@@ -93,6 +93,7 @@ def _with_live_data(state: ClusterState, observations: Observations, serving: Ma
         data_agrees=data_agrees,
         has_fresh_backup=any(_is_fresh(backup, views[0], observations) for backup in observations.trusted_backups),
         young_s=young_s,
+        lacks_kube_system=views[0].lacks_kube_system and all(facts.api.is_installed for facts in serving.values()),
         auth_blocks_join=requires_user and not observations.is_aided,
     )
 

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -33,6 +34,8 @@ _FLAWS = {
     Condition.MALFORMED: "is not a readable certificate or key",
     Condition.DIRECTORY: "is a directory",  # the runtime creates one where a mounted file is missing
 }
+_SIGNING_KEY = re.compile(r"(ca|sa)\.(crt|pub)$")
+"""Matches the files whose private key kubeadm needs too, and would otherwise replace."""
 _MAX_DESCRIBED = 3
 
 
@@ -136,7 +139,7 @@ class _HostFiles:
         return None
 
     def _rejected_settings(self) -> Iterator[Cause]:
-        """A file that has worked for long is not the fault: the image was pruned, say, or etcd has moved."""
+        """Skip a file that has worked for long. Then the image was pruned, say, or etcd has moved."""
         for cause in self._causes:
             if any(self._files.age_s(path) < RECENT_S for path in cause.files):
                 yield cause
@@ -157,14 +160,14 @@ class _HostFiles:
         return Cause(printable(", ".join(clauses)), printable(self._remedy_without_archive(paths)), (listing,))
 
     def _remedy_without_archive(self, paths: Sequence[str]) -> str:
-        """The shared files come first: without its CA, kubeadm would create a new one."""
+        """Name the shared files first: without its CA, kubeadm would create a new one."""
         own_paths = own_files(host_settings(self.facts)) | self._credentials
         shared = [path for path in paths if path not in own_paths]
         own = [path for path in paths if path in own_paths]
         has_kubeadm = "kubeadm" in self.facts.renewal
         steps = []
         if shared and (peer := self._peer_with(shared)):
-            keys = [f"{path.removesuffix('.crt')}.key" for path in shared if has_kubeadm and path.endswith("ca.crt")]
+            keys = [_SIGNING_KEY.sub(r"\1.key", path) for path in shared] if has_kubeadm else []
             steps.append(f"copy {_list_paths([*shared, *keys])} from {peer}")
         elif shared:
             steps.append(f"restore {_list_paths(shared)} from a copy of your own")

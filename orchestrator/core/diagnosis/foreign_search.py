@@ -9,12 +9,15 @@ from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import SourceKind
+from orchestrator.core.diagnosis.wording import causes_in_files
 
 
 def needs_foreign_backups(draft: Diagnosis, observations: Observations) -> bool:
     """Search unless a member has intact data. A healthy but new cluster may have started empty by mistake."""
     source = (draft.verdict.if_lost or draft.verdict).source
     has_intact_member = source is not None and source.is_of_member and bool(source.written_s)
+    if causes_in_files(draft.state, draft.verdict):
+        return False
     if draft.candidates:
         return True
     if draft.verdict.chooses_data:

@@ -72,22 +72,46 @@ def find_data_loss(
     is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
     is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
     # A member that has rejoined is new too. If it has served the earlier data, an old copy shows no empty start.
-    has_served_earlier_data = is_late or any(backup.written_s >= started_s for backup in backups)
+    taken_s = [backup.written_s for backup in backups]
+    if _named_precedes(observations, live):
+        taken_s.append(observations.snapshot_s)
+    has_served_earlier_data = is_late or any(time_s >= started_s for time_s in taken_s)
     # Without a UID, a plain copy of the live data looks like earlier data.
     has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
     copies = _earlier_copies(observations, sources, born_s) if has_started_empty else []
     if has_served_earlier_data:
         copies = [copy for copy in copies if copy.written_s > started_s - NEW_CLUSTER_S]
-    follows_backups = backups and all(backup.written_s < started_s for backup in backups)
+    follows_backups = taken_s and max(taken_s) < started_s
     if copies or follows_backups:
-        what = f"{age}, because etcd has started empty"
-        remedy = "restore the earlier data, unless this was intended"
-        return DataLoss(warn(Check.CLUSTER_REPLACED, "", what, remedy)), [*copies, *backups]
+        return _empty_start(f"{age}, because etcd has started empty"), [*copies, *backups]
 
-    if backups or (is_late and facts.api.is_installed):
+    if taken_s or (is_late and facts.api.is_installed):
         state = "is missing" if live.lacks_kube_system else f"was recreated at revision {live.kube_system_revision}"
         return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups
+    # etcd replays its WAL onto an empty database if `snap` is lost. A running API server does not recreate namespaces.
+    if live.lacks_kube_system and facts.api.is_installed and _has_lost_restored_data(observations, live):
+        return _empty_start("etcd has started empty since the last restore, and lacks the namespace kube-system"), []
     return None
+
+
+def _has_lost_restored_data(observations: Observations, live: LiveMember) -> bool:
+    """Go by the restore's record, because an installation under way, or an etcd for events, lacks kube-system too."""
+    snapshots = (past.plan.snapshot for past in observations.runs if not past.undone_by)
+    restored = next(filter(None, snapshots), None)
+    return restored is not None and bool(restored.kube_system_uid or live.revision < restored.revision)
+
+
+def _named_precedes(observations: Observations, live: LiveMember) -> bool:
+    """Return whether the operator's snapshot has the cluster that these masters ran before the live one."""
+    snapshot = observations.snapshot_facts
+    if not (snapshot and snapshot.kube_system_uid and observations.is_snapshot_ours):
+        return False
+    is_older = observations.snapshot_s <= (live.kube_system_created_s or observations.now_s)
+    return is_older and snapshot.kube_system_uid != live.kube_system_uid
+
+
+def _empty_start(what: str) -> DataLoss:
+    return DataLoss(warn(Check.CLUSTER_REPLACED, "", what, "restore the earlier data, unless this was intended"))
 
 
 def _deletion(what: str, at: str) -> DataLoss:

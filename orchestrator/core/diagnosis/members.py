@@ -33,7 +33,7 @@ def read_members(observations: Observations, membership: Membership) -> tuple[Me
     names = dict.fromkeys((*(host.name for host in observations.master_hosts), *membership.keys))
     members = []
     for name in names:
-        listed = _as_listed(name, membership)
+        listed = replace(_as_listed(name, membership), excluded_by=_excluding_run(name, observations))
         if name in observations.masters:
             members.append(_examined(listed, observations, membership, links))
         else:
@@ -57,6 +57,22 @@ def _as_listed(name: str, membership: Membership) -> Member:
     )
 
 
+def _excluding_run(name: str, observations: Observations) -> str | None:
+    """Return the run that has excluded the master, unless the master has joined since without a run, as by kubeadm."""
+    exclusion = observations.exclusions.get(name)
+    if exclusion is None:
+        return None
+    membership = observations.membership
+    is_restored_cluster = any(exclusion.run in facts.markers.attempts for facts in membership.serving.values())
+    if is_restored_cluster and name in membership.keys and not exclusion.stays_listed:
+        return None
+    if facts := observations.facts.get(name):
+        has_old_disk = 0 < facts.volume.data_placed_s < exclusion.planned_s
+        if not has_old_disk or (is_restored_cluster and name in membership.serving):
+            return None
+    return exclusion.run
+
+
 def _unseen(member: Member, observations: Observations, membership: Membership, links: Links) -> Member:
     is_heard = links.is_heard(member.host)
     in_inventory = any(host.name == member.host for host in observations.master_hosts)
@@ -66,6 +82,7 @@ def _unseen(member: Member, observations: Observations, membership: Membership, 
     is_declared = not declared.isdisjoint((member.host, membership.peer_urls.get(member.host)))
     if is_silent:
         member = replace(member, reachable=False)
+        is_declared = is_declared or member.excluded_by is not None
     if is_heard is False or is_declared:
         member = replace(member, serves=False)
     return replace(member, in_inventory=in_inventory, is_lost=is_declared and not is_heard, running=is_heard or None)
@@ -100,7 +117,7 @@ def _examined(member: Member, observations: Observations, membership: Membership
         reason = "a certificate has expired" if expired_certificates(facts) else "the fault is in how we call it"
         fault = Cause(f"etcd still serves its API server, but not our queries: {reason}", outlook=Outlook.UNKNOWN)
         return replace(member, running=True, serves=None, fault=fault)
-    if reason := _why_foreign(facts, membership):
+    if reason := _why_foreign(member, facts, membership):
         data = Data.FOREIGN
         fault = _other_installation(facts, membership) or Cause(reason, outlook=Outlook.REJECTED)
     elif member.running:
@@ -182,7 +199,9 @@ def _without_settings(facts: HostFacts, observations: Observations, *, is_runnin
     return Data.UNKNOWN, Cause(f"the settings of etcd cannot be read{reason}", remedy, (command,))
 
 
-def _why_foreign(facts: HostFacts, membership: Membership) -> str:
+def _why_foreign(member: Member, facts: HostFacts, membership: Membership) -> str:
+    if member.excluded_by and not member.running:
+        return f"the data is from before run {member.excluded_by}"
     if facts.member.started_new_cluster:
         return "etcd has started a new, empty cluster"
     if facts.host in membership.outsiders:

@@ -21,6 +21,8 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.forecast import snapshot_time_s
+from orchestrator.core.runs.exclusions import Exclusion, find_exclusions
+from orchestrator.core.runs.past import PastRun
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -40,11 +42,13 @@ class Observations:
         snapshot: The value of `--snapshot` that the operator has typed, if any.
         snapshot_versions: The versions that this snapshot records.
         snapshot_facts: Its facts, which show whether a WAL can continue it.
+        is_snapshot_ours: Whether it is confirmed to have been taken of these masters, with their present CA.
         can_restore_settings: Whether `--with-settings` works on the distribution.
         is_aided: Whether the distribution's agent restores by default.
         schedules: None if the masters were not queried for them.
         files: The state of the control plane's files, on the hosts where something does not work.
         archives: For each host with a secrets archive, the value of `put-back --from` that finds it.
+        runs: The masters' records of past runs, newest first. Empty if all members serve a Kubernetes cluster.
     """
 
     inventory: Inventory
@@ -60,6 +64,7 @@ class Observations:
     snapshot: str = ""
     snapshot_versions: Versions = field(default_factory=Versions)
     snapshot_facts: SnapshotFacts | None = None
+    is_snapshot_ours: bool = False
     can_restore_settings: bool = False
     is_aided: bool = False
     now_s: float = 0.0
@@ -67,10 +72,15 @@ class Observations:
     schedules: Mapping[str, MasterSchedule] | None = None
     files: Mapping[str, FileStates] = field(default_factory=dict)
     archives: Mapping[str, str] = field(default_factory=dict)
+    runs: Sequence[PastRun] = ()
 
     @cached_property
     def membership(self) -> Membership:
         return Membership(self.inventory, self.facts)
+
+    @cached_property
+    def exclusions(self) -> dict[str, Exclusion]:
+        return find_exclusions(self.runs)
 
     @cached_property
     def doubts(self) -> dict[str, str]:

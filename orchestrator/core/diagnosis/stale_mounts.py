@@ -10,6 +10,7 @@ import posixpath
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
+from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, ClusterState, StaleMount
 from orchestrator.core.hosts.distro import service_name
@@ -21,8 +22,8 @@ _WAIT_FOR_ETCD = "timeout 300 sh -c 'until pgrep -x etcd; do sleep 1; done'"
 
 def find_stale_mounts(observations: Observations, state: ClusterState) -> Iterator[StaleMount]:
     """Skip a member whose data is in doubt: it may serve that from deleted files too, and a restart would lose it."""
-    for name, host_health in observations.host_health.items():
-        facts = observations.facts[name]
+    for name, facts in observations.facts.items():
+        host_health = observations.host_health.get(name, HostHealth())
         members = [member for member in state.members if member.host == name]
         if any(member.needs_new_data or not facts.volume.members_on_disk for member in members):
             continue

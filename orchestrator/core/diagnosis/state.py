@@ -134,7 +134,8 @@ class Member:
     Attributes:
         host: The name in the inventory, or else in etcd's list.
         reachable: Whether the host could be examined. Null if it responded, but was too slow or refused the login.
-        is_lost: The operator has declared the machine lost, and nothing contradicts that.
+        is_lost: The operator has declared the machine lost, now or in a run, and nothing contradicts that.
+        excluded_by: The run that has excluded it, if it has not joined since. It must not start on its old disk.
         votes: Whether it counts towards this cluster's quorum.
         has_started: False if it was added to the cluster, but has never run.
         serves: Whether it is part of this cluster's working quorum.
@@ -159,6 +160,7 @@ class Member:
     revision: int = 0
     written_s: int = 0
     fault: Cause | None = None
+    excluded_by: str | None = None
 
     @property
     def needs_new_data(self) -> bool:
@@ -422,6 +424,7 @@ class ClusterState:
         data_agrees: Whether the healthy members have the same data.
         has_fresh_backup: Whether the running cluster was backed up a moment ago.
         young_s: The cluster's age, if it is so young that it may have started empty by mistake.
+        lacks_kube_system: Whether an etcd that an API server uses has no such namespace.
         blockers: The findings that block a restore of all masters.
         can_set_up_masters: Whether `join` can make a master of an empty machine.
         auth_blocks_join: Whether etcd's authentication is on, and would refuse the requests of `join`.
@@ -444,6 +447,7 @@ class ClusterState:
     loss: DataLoss | None = None
     has_fresh_backup: bool = False
     young_s: float = 0
+    lacks_kube_system: bool = False
     defects: tuple[Defect, ...] = ()
     blockers: tuple[Finding, ...] = ()
     can_set_up_masters: bool = False

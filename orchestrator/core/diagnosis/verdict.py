@@ -258,7 +258,8 @@ def _ask_for_new_machines(state: ClusterState, lost: tuple[str, ...]) -> Verdict
 
 
 def _ask_for_backup(state: ClusterState) -> Verdict:
-    follow_up = FollowUp.SHOW_DELETIONS if state.loss and not state.split_sides else FollowUp.SEARCH_LAPTOP
+    was_deleted = state.loss is not None and bool(state.loss.at)
+    follow_up = FollowUp.SHOW_DELETIONS if was_deleted and not state.split_sides else FollowUp.SEARCH_LAPTOP
     return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=follow_up)
 
 
@@ -475,7 +476,7 @@ def _rebuild(state: ClusterState, masters: Sequence[Member]) -> Verdict:
 
 def other_restores(state: ClusterState, verdict: Verdict) -> list[Restore]:
     """Return a restore for each directory with writes that the cluster would lack after this verdict."""
-    if verdict.chooses_data or state.misplacements:
+    if verdict.chooses_data or state.misplacements or verdict.step is Remedy.PUT_BACK:
         return []
     masters = [member for member in state.members if member.in_inventory]
     left_out = _hosts(member for member in masters if not member.can_be_restored)

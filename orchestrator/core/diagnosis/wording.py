@@ -69,6 +69,10 @@ def candidate_labels(state: ClusterState) -> dict[str, str]:
 
 
 def _cautions(state: ClusterState) -> Iterator[str]:
+    if excluded := [member for member in state.members if member.excluded_by]:
+        hosts = join_names([member.host for member in excluded])
+        disks = agree(len(excluded), "it on its old disk", "them on their old disks")
+        yield f"Run {excluded[0].excluded_by} has excluded {hosts}: never start {disks}, which may split the cluster."
     # Without etcd, only the workers' running pods and mounts tell a restore where each primary and disk is.
     if state.has_quorum is False:
         yield "Do not reboot the workers before the restore or repair: their pods show which data is current."
@@ -197,6 +201,8 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     A cluster that has started empty looks healthy, so its age matters when no fault is found. After any repair, the
     next `check` comes to that verdict.
     """
+    if causes_in_files(state, verdict):  # no other data is in question
+        return
     step = (verdict.if_lost or verdict).step
     may_be_emptied = bool(state.young_s) and verdict.step in (Remedy.NONE, Question.DOES_THE_REST_WORK)
     needs_backup = step is Question.WHICH_NEW_MACHINE and not state.has_quorum
@@ -215,6 +221,8 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         yield f"{source.address} is damaged, but has a WAL until {date}: add a recent --snapshot to replay it."
     if step is Question.WHERE_IS_A_BACKUP and state.searched:
         yield f"Searched: ./backups on this laptop, and on the masters {_describe_places(state.searched)}."
+    if state.lacks_kube_system and not state.loss:
+        yield "etcd has no namespace kube-system. Unless the cluster is new, it has lost its data: restore a backup."
     if may_be_emptied:
         age = format_duration(state.young_s)
         yield f"The cluster is only {age} old. If you installed it earlier, etcd has lost its data: restore a backup."
@@ -293,7 +301,7 @@ def instruction(state: ClusterState, verdict: Verdict) -> str:
     sentences = {
         Remedy.NONE: "To restore individual objects, use `recover`.",
         Remedy.CONTINUE_RUN: f"Resume or undo run {state.open_run}.",
-        Remedy.PUT_BACK: "Put the files back from the secrets archive. That shows them first, and leaves the data alone.",
+        Remedy.PUT_BACK: "Put the files back from the secrets archive. That lists them first, and keeps the data.",
         Remedy.FREE_SPACE: "etcd is out of space. Compact and defragment it, then disarm the alarm.",
         Remedy.DISARM: "etcd reports corruption, but the members' data matches: clear the alarm.",
         Remedy.COMPARE_DATA: "etcd reports corruption: find the divergent member.",
@@ -362,6 +370,8 @@ def _question(state: ClusterState, verdict: Verdict) -> str:
             has_started = any(state.member(host).has_started for host in verdict.hosts)
             which = "which etcd also lists" if has_started else "which was added to etcd but has never started"
             return f"Find {hosts}, {which}. Add the host to the inventory; if it is gone for good, pass --gone."
+        case Question.WHICH_NEW_MACHINE if state.has_quorum and state.member(verdict.hosts[0]).excluded_by:
+            return f"Give {verdict.hosts[0]} an empty disk or a new machine, and add it with `join`."
         case Question.WHICH_NEW_MACHINE if state.has_quorum:
             return f"Set up a machine for {hosts}, and add it with `join`."
         case Question.WHICH_NEW_MACHINE:

@@ -186,6 +186,13 @@ class PutBackUndoPlanner:
         return query_script("commit/is_old_files.sh", values, "every replaced file is restored")
 
 
+def undoes_put_back(plan: Plan) -> bool:
+    """Return whether the plan only restores replaced files. The undo of a rebuild also stops or starts services."""
+    phases = [phase.name for phase in plan.phases]
+    is_files_only = phases == [PhaseName.CLAIM, PhaseName.COMMIT, PhaseName.RELEASE]
+    return is_files_only and bool(plan.steps_named(StepName.COMMIT_OLD_FILES))
+
+
 def written_paths(plan: Plan, host: str) -> tuple[str, ...]:
     """Return the paths that a put-back writes on a host."""
     return tuple(_write_values(plan, host).get("paths", ()))

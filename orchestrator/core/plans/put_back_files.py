@@ -180,10 +180,11 @@ class FileChooser:
         return next((peer for peer, hashes in self.peers.items() if hashes.get(file.path, digest) != digest), None)
 
     def _may_be_valid(self, path: str) -> bool:
-        """The facts do not cover every certificate, and one that was not read counts as valid."""
+        """Count a certificate as valid unless it is known not to be, because the facts do not cover all of them."""
         known = (*self.facts.member.trust.certificates, *self.facts.needs.certificates)
-        is_invalid = any(each.path == path and each.state in ("expired", "unread") for each in known)
-        return not is_invalid and path not in self.damage.paths
+        if states := {each.state for each in known if each.path == path}:
+            return states.isdisjoint(("expired", "unread"))
+        return path not in self.damage.paths
 
     def _other_data(self, pod: StaticPod) -> str | None:
         """Return the directory with the member's data, if the archived manifest names another."""
@@ -204,7 +205,7 @@ class FileChooser:
 
 
 def _pair_name(path: str) -> str:
-    """Return what a certificate's path has in common with its key's: `ca.crt` and `ca.key`, `ca.pem` and `ca-key.pem`."""
+    """Return the stem that a certificate shares with its key: `ca.crt` and `ca.key`, `ca.pem` and `ca-key.pem`."""
     return _PAIR_SUFFIX.sub("", path)
 
 

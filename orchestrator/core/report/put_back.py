@@ -86,7 +86,7 @@ class PutBackPlan(Suggesting):
         )
 
     def rows(self) -> Iterator[tuple[str, ...]]:
-        """Yield a table of the missing and different paths. What is written comes last, where it stays on the screen."""
+        """Yield a table of the missing and different paths. What is written comes last, to stay on the screen."""
         groups: dict[tuple[bool, str, str, str], list[str]] = {}
         for host, choices in self.choices.items():
             for path, choice in choices.items():
@@ -109,7 +109,7 @@ class PutBackPlan(Suggesting):
             yield f"{join_names(self.not_in_archive)}: not in the archive"
         choices = [choice for host_choices in self.choices.values() for choice in host_choices.values()]
         if any(choice.reason.can_override for choice in choices):
-            yield f"`check` finds no fault in the other differences; to revert them too: --override {Check.FILES_DIFFER}"
+            yield f"the other differences are not known to be a fault; to revert them: --override {Check.FILES_DIFFER}"
         if not choices:
             yield "nothing to write: every path matches the archive"
 

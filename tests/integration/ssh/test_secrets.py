@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 from collections.abc import AsyncIterator
@@ -34,7 +35,7 @@ from orchestrator.core.inventory.declared import Paths
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.scripts import Scripts
 from orchestrator.distros import KUBLR
-from orchestrator.errors import HaltedError, RefusedError, UsageError
+from orchestrator.errors import HaltedError, RefusedError, UsageError, suggest_retry
 from orchestrator.frozen import canonical_json
 from tests.integration.ssh.conftest import host, inventory
 from tests.integration.templates.host import tree
@@ -45,6 +46,7 @@ from tests.support.static_pods import manifest, mount
 NAME, AT_UTC = "contract-20261123t030007z", "2026-11-23T03:00:07Z"
 INVENTORY = Path("contract.yml")
 MASTERS = ("master-1", "master-2")
+REVERT = frozenset({"files-differ"})
 
 
 @pytest.fixture
@@ -73,16 +75,19 @@ def declared(sshd: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Inv
 async def open_cluster(declared: Inventory) -> AsyncIterator[Cluster]:
     async with ConnectionPool(declared, read_templates(), None) as pool:
         hosts = await pool.open(MASTERS)
-        yield Cluster(declared, KUBLR, Scripts(read_templates()), hosts, SystemClock(), QuietReporter())
+        yield Cluster(
+            declared, KUBLR, Scripts(read_templates()), hosts, SystemClock(), QuietReporter(), stream=pool.stream
+        )
 
 
-async def save_archive(declared: Inventory, directory: Path, recipient: str) -> StoredArchive:
+async def save_archive(declared: Inventory, directory: Path, recipient: str, at_utc: str = AT_UTC) -> StoredArchive:
+    name = f"contract-{re.sub('[-:]', '', at_utc).lower()}"
     async with (
         open_cluster(declared) as cluster,
         open_backup_store(parse_destination(str(directory)), private=True) as (store, spool),
     ):
         views, recipients = builders.masters(len(MASTERS)), read_recipients([recipient])
-        return await store_secrets_archive(cluster, store, spool, views, (NAME, AT_UTC), recipients, NAME)
+        return await store_secrets_archive(cluster, store, spool, views, (name, at_utc), recipients, name)
 
 
 async def test_archive_can_be_extracted_with_tar(declared: Inventory, tmp_path: Path) -> None:
@@ -174,7 +179,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
     shutil.rmtree(tmp_path / "master-2/etc")
     (tmp_path / "master-2/etc").write_text("a disk that is not mounted")
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, archive)
+        planned = await plan_put_back(cluster, archive, overrides=REVERT)
         assert planned.plan is not None
         with pytest.raises(HaltedError, match=r"commit: master-2: write .*: failed"):
             await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
@@ -183,6 +188,7 @@ async def test_run_with_failed_master_can_be_resumed_and_rolled_back(
         assert key.read_text() == "SECRET of all"
         assert file_listing(tmp_path / "master-2/etc") == lost
         undo_plan = await undo.plan_undo(cluster, "rollback", None)
+        assert f"master-1 will replace with the earlier version: ca.key in {key.parent}" in undo_plan.plan.lost
         await run_plan(cluster, await undo.fence_and_replan(undo_plan))
         assert file_listing(tmp_path / "master-1/etc") == before
         assert tree(tmp_path / "master-2/etc").keys() == set()
@@ -193,7 +199,7 @@ async def test_finished_run_cannot_be_undone(declared: Inventory, archive: str, 
     key = tmp_path / "master-1/etc/kubernetes/pki/ca.key"
     key.write_text("renewed since then")
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, archive)
+        planned = await plan_put_back(cluster, archive, overrides=REVERT)
         assert planned.plan is not None
         await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         await run_plan(cluster, await undo.fence_and_replan(await undo.plan_undo(cluster, "finish", planned.plan.run)))
@@ -254,13 +260,31 @@ async def test_put_back_and_its_undo_refuse_an_etcd_older_than_the_data(
     older, fitting = archives
     refusal = r"refused-version: master-1: .* would run under 3\.3.*--override refused-version"
     async with open_cluster(declared) as cluster:
-        with pytest.raises(RefusedError, match=refusal):
-            await plan_put_back(cluster, older)
-        assert (await plan_put_back(cluster, older, overrides=frozenset({"refused-version"}))).plan
+        assert re.search(refusal, str((await plan_put_back(cluster, older, overrides=REVERT)).refusal))
+        assert (await plan_put_back(cluster, older, overrides=REVERT | {"refused-version"})).plan
     manifest.write_text(etcd_manifest("3.3.0", tmp_path / "data", member))
     async with open_cluster(declared) as cluster:
-        planned = await plan_put_back(cluster, fitting)
+        planned = await plan_put_back(cluster, fitting, overrides=REVERT)
         assert planned.plan is not None
         await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         with pytest.raises(RefusedError, match=refusal):
             await undo.plan_undo(cluster, "rollback", None)
+
+
+async def test_newest_archive_with_the_mistake_leads_to_the_one_before(declared: Inventory, tmp_path: Path) -> None:
+    (member,) = snapshots.members("etcd0")
+    key, recipient = make_age_key(tmp_path / "key.txt")
+    manifest = tmp_path / "master-1/etc/kubernetes/manifests/etcd.yaml"
+    (tmp_path / "data/member/snap").mkdir(parents=True)
+    (tmp_path / "data/member/snap/db").touch()
+    manifest.write_text(etcd_manifest(snapshots.INSTALLED_VERSION, tmp_path / "data", member))
+    earlier = await save_archive(declared, tmp_path / "backups", recipient, "2026-11-22T03:00:07Z")
+    manifest.write_text("not: [a manifest")
+    await save_archive(declared, tmp_path / "backups", recipient)
+    async with open_cluster(declared) as cluster:
+        refusal = (await plan_put_back(cluster, f"{tmp_path}/backups/", key)).refusal
+        assert refusal is not None
+        assert f"archive of {AT_UTC} already has that mistake" in refusal.message
+        assert refusal.next_step == suggest_retry(from_=earlier.path)
+        choices = (await plan_put_back(cluster, earlier.path, key)).choices
+        assert choices["master-1"][str(manifest)].is_written

@@ -46,6 +46,7 @@ from orchestrator.core.report.init_result import InitResult
 from orchestrator.core.report.objects.contents import changes_json, counts_json, objects_json
 from orchestrator.core.report.objects.recovery import recovery_json
 from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.put_back import PutBackPlan
 from orchestrator.core.report.replay import ReplayDocument
 from orchestrator.core.report.runs.history import RunList
 from orchestrator.core.report.runs.result import CompletedRun

@@ -9,7 +9,7 @@ from enum import IntEnum, auto
 from functools import cached_property
 from typing import NamedTuple
 
-from orchestrator.core.diagnosis.observations.file_states import FileStates, flag_files
+from orchestrator.core.diagnosis.observations.file_states import RECENT_S, FileStates, flag_files
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import ClusterState, ServiceKind, Weight
 from orchestrator.core.hosts.kubelet import StaticPod

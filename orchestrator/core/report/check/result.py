@@ -158,6 +158,8 @@ class CheckResult(Suggesting):
 
     def _follows_from_files(self, finding: Finding) -> bool:
         hosts = causes_in_files(self.diagnosis.state, self.diagnosis.verdict)
+        if finding.name == Check.SETTINGS_DIFFER:  # it may be reported on the master that still has the file
+            return bool(hosts)
         return all(host in hosts for host in finding.hosts or (finding.host,))
 
     def _is_to_be_reset(self, host: str) -> bool:

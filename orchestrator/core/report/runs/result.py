@@ -13,6 +13,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary
@@ -399,8 +400,9 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     if plan.kind is PlanKind.PUT_BACK:
         hosts = join_names([step.host for step in plan.steps_named(StepName.COMMIT_FILES)])
         return f"written: the files of {hosts}; no service was started or stopped"
-    if plan.undoes and not plan.rebuild and (steps := plan.steps_named(StepName.COMMIT_OLD_FILES)):
-        return f"rolled back: the files of {join_names([step.host for step in steps])} are as before run {plan.undoes}"
+    if undoes_put_back(plan):
+        hosts = join_names([step.host for step in plan.steps_named(StepName.COMMIT_OLD_FILES)])
+        return f"rolled back: the files of {hosts} are as before run {plan.undoes}"
     if plan.kind is PlanKind.JOIN:
         return "rejoined: the etcd member has the same data as the other members"
     verdict = "restored: the snapshot's data was verified on every etcd member"

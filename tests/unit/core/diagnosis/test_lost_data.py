@@ -6,9 +6,10 @@ import pytest
 
 from orchestrator.core.diagnosis.data_summary import DataSummaryReader
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
+from orchestrator.core.runs.past import PastRun
 from orchestrator.core.text import format_utc
 from orchestrator.etcd import wire
-from tests.support.builders import masters, snapshot_facts
+from tests.support.builders import masters, plan, snapshot_facts
 from tests.support.observations import NOW_S
 from tests.unit.core.diagnosis.outages import decision, diagnosis, with_live
 
@@ -63,3 +64,45 @@ def test_copy_is_not_the_lost_data_if_its_cluster_is_no_older(kube_system, is_lo
     earlier = on_masters(DataCopy("/root/member", NOW_S - 100, True, created_s=NOW_S - 100), LIVE_COPY)
     readings = {"master-1:/root/member": with_kube_system(kube_system)}
     assert bool(decision(YOUNG, earlier=earlier, readings=readings, has_past=False).state.loss) == is_lost
+
+
+EMPTIED = {
+    name: with_live(facts, kube_system_uid=None, lacks_kube_system=True, revision=12)
+    for name, facts in masters(quorum=True).items()
+}
+
+
+@pytest.mark.parametrize(
+    ("restored", "is_lost"),
+    [
+        pytest.param({"kube_system_uid": "old", "revision": 5}, True, id="the restored data had it"),
+        pytest.param({"kube_system_uid": None, "revision": 900}, True, id="the revision has fallen"),
+        pytest.param({"kube_system_uid": None, "revision": 5}, False, id="it never had it"),
+        pytest.param(None, False, id="installation under way"),
+    ],
+)
+def test_record_of_a_restore_shows_that_kube_system_is_lost(restored, is_lost):
+    runs = []
+    if restored:
+        runs.append(PastRun(plan().model_copy(update={"snapshot": snapshot_facts().model_copy(update=restored)})))
+    result = decision(EMPTIED, earlier=on_masters(), has_past=False, runs=runs)
+    assert bool(result.state.loss) == is_lost
+    assert "namespace kube-system" in result.text
+
+
+@pytest.mark.parametrize(
+    ("facts", "uid", "is_ours", "is_lost"),
+    [
+        pytest.param(EMPTIED, "old", True, True, id="no namespace"),
+        pytest.param(YOUNG, "old", True, True, id="namespace recreated"),
+        pytest.param(YOUNG, "new", True, False, id="backup of the live data"),
+        pytest.param(YOUNG, "old", False, False, id="another cluster or installation"),
+    ],
+)
+def test_named_backup_of_these_masters_shows_the_loss(facts, uid, is_ours, is_lost):
+    snapshot = snapshot_facts().model_copy(update={"kube_system_uid": uid})
+    named = {"snapshot": "named.db", "snapshot_facts": snapshot, "is_snapshot_ours": is_ours}
+    text, command, _ = diagnosis(facts, earlier=on_masters(), has_past=False, **named)
+    assert text.startswith("The data is gone") == is_lost
+    assert command.startswith("orchestrator restore") == is_lost
+    assert "--override quorum-healthy" in command

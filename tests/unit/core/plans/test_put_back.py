@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import pytest
-
 from harness.next_steps import render_after
 from orchestrator.core.backups.catalog import FileFingerprint
 from orchestrator.core.model.plan import Estimate, Plan, PlanKind, Push
@@ -66,28 +64,11 @@ def test_no_step_starts_or_stops_a_service() -> None:
     assert all(step_name(step.name) for phase in phases for step in phase.steps)
 
 
-@pytest.mark.parametrize(
-    ("put_back", "next_command"),
-    [
-        (plan("master-1", "master-2", "master-3"), "restore -i prod-1.yml --identity key.txt --snapshot /backups/"),
-        (plan("master-2", quorum=True), "join -i prod-1.yml master-2"),
-    ],
-)
-def test_next_command_is_restore_unless_others_have_quorum(put_back: Plan, next_command: str) -> None:
-    lines = dict(
-        CompletedRun(
-            put_back, RunResult(), 5.0, render=render_after("put-back -i prod-1.yml --from a --identity key.txt")
-        ).lines()
-    )
-    assert lines["next"] == f"orchestrator {next_command}"
-    assert lines["result"] == "written: all files match the archive; no service was started"
-
-
-def test_next_command_leaves_out_same_masters() -> None:
-    put_back = plan("master-1", "master-2")
-    put_back = put_back.model_copy(update={"inventory": put_back.inventory.leave_out(["master-3"])})
-    lines = dict(CompletedRun(put_back, RunResult(), 5.0, render=render_after()).lines())
-    assert lines["next"] == "orchestrator restore -i prod-1.yml --snapshot /backups/ --without master-3"
+def test_result_leads_to_check_which_takes_no_master_for_lost() -> None:
+    render = render_after("put-back -i prod-1.yml --from a --without master-3")
+    lines = dict(CompletedRun(plan("master-2"), RunResult(), 5.0, render=render).lines())
+    assert lines["next"] == "orchestrator check -i prod-1.yml"
+    assert lines["result"] == "written: the files of master-2; no service was started or stopped"
 
 
 def test_open_run_can_be_resumed_or_aborted() -> None:

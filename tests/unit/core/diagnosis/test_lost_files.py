@@ -1,0 +1,76 @@
+"""Lost files lead to `put-back`, and then to a restart of the pods that mount a deleted directory."""
+
+from dataclasses import replace
+
+import pytest
+
+from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
+from orchestrator.core.diagnosis.observations.host_health import DeletedMount
+from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.hosts.host_facts import ApiServerFacts
+from orchestrator.core.hosts.trust import StartRequirements
+from orchestrator.core.model.check_name import Check
+from orchestrator.distros import KUBEADM
+from tests.support.builders import PODS, altered, masters
+from tests.support.observations import DAY_S, NOW_S, host_health
+from tests.unit.core.diagnosis.outages import decision, diagnosis
+
+PKI = "/etc/kubernetes/pki"
+FLAGS = {
+    "client-ca-file": f"{PKI}/ca.crt",
+    "service-account-key-file": f"{PKI}/sa.pub",
+    "tls-cert-file": f"{PKI}/apiserver.crt",
+    "tls-private-key-file": f"{PKI}/apiserver.key",
+}
+ARCHIVES = dict.fromkeys(masters(), "latest")
+
+
+def cluster(*without_pki):
+    facts = {}
+    for name, master in masters(quorum=True).items():
+        missing = tuple(FLAGS.values()) if name in without_pki else ()
+        hashes = dict.fromkeys(FLAGS.values(), "missing" if missing else "same")
+        facts[name] = altered(
+            master,
+            api=ApiServerFacts(client_ca=FLAGS["client-ca-file"]),
+            pods=tuple(replace(pod, flags=tuple(FLAGS.items())) for pod in PODS),
+            needs=StartRequirements(missing_files=missing, hashes=hashes),
+            renewal=KUBEADM.renewal,
+        )
+    return facts
+
+
+def test_deleted_directory_is_one_cause_that_leads_to_put_back():
+    text, command, findings = diagnosis(cluster("master-2"), archives=ARCHIVES)
+    assert f"On master-2, {PKI} lacks all 4 files" in text
+    assert command == "orchestrator put-back -i i.yml --from latest"
+    names = [finding.name for finding in findings]
+    assert names.count(Check.MISSING_FILE) == 1
+    assert {Check.CLIENT_CA, Check.SERVICE_ACCOUNT_KEYS}.isdisjoint(names)
+
+
+def test_without_an_archive_the_shared_files_come_from_a_peer_and_the_rest_from_kubeadm():
+    text, _, _ = diagnosis(cluster("master-1", "master-2"))
+    assert f"Copy ca.crt, ca.key, sa.key, sa.pub (in {PKI}) from master-3; " in text
+    assert f"then issue apiserver.crt, apiserver.key (in {PKI}) with `kubeadm init phase certs" in text
+
+
+@pytest.mark.parametrize(("age_s", "step"), [(60, Remedy.PUT_BACK), (90 * DAY_S, Remedy.NONE)])
+def test_empty_file_is_the_fault_unless_it_has_long_been_empty(age_s, step):
+    files = FileStates({FLAGS["service-account-key-file"]: FileOnHost(Condition.EMPTY, NOW_S - age_s)}, now_s=NOW_S)
+    assert decision(cluster(), files={"master-1": files}, archives=ARCHIVES).verdict.step is step
+
+
+def test_pods_restart_on_one_master_at_a_time_and_only_once_all_files_are_back():
+    stale = host_health(cluster(), deleted_mounts=(DeletedMount("etcd", PKI),))
+    assert decision(cluster("master-3"), host_health=stale, archives=ARCHIVES).verdict.step is Remedy.PUT_BACK
+    result = decision(cluster(), host_health=stale)
+    assert (result.verdict.step, result.verdict.hosts, result.next_step.then) == (Remedy.REPAIR, ("master-1",), ())
+    assert f"{PKI}//deleted" in " ".join(result.next_step.commands)
+
+
+def test_member_that_serves_deleted_data_is_not_restarted():
+    facts = cluster()
+    facts["master-1"] = altered(facts["master-1"], members_on_disk=())
+    stale = host_health(facts, deleted_mounts=(DeletedMount("etcd", PKI),))
+    assert "master-1" not in [mount.host for mount in decision(facts, host_health=stale).state.stale_mounts]
