@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import posixpath
+import re
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.adapters.certificates import read_certificate
 from orchestrator.app.put_back.host_files import ComparedHost, compare_hosts
@@ -14,11 +15,16 @@ from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.diagnosis.state import ClusterState, Data, ServiceKind, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.missing_files import NO_HASH
-from orchestrator.core.plans.put_back_files import ArchivedFiles, Damage, FileChoice, FileChooser
+from orchestrator.core.plans.put_back_files import ArchivedFiles, Damage, FileChoice, FileChooser, choose_current_data
+from orchestrator.core.plans.steps import query_script
 from orchestrator.distros.encryption_file import has_encryption_keys
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.errors import RefusedError, suggest_command
+
+_DATA_TIME = re.compile(r"^([0-9]{1,12}) (/.*)$", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +52,14 @@ class DamagedCluster:
         chosen = {}
         for compared in await compare_hosts(self.cluster, archive, archive.files):
             host = compared.host
+            archived = self._read_archived(archive, compared)
+            current_data = await self._find_current_data(host.name, archived)
             chooser = FileChooser(
-                self._read_archived(archive, compared),
+                archived,
                 compared.found,
                 self.facts_by_host[host.name],
                 host.paths.manifests,
-                self._damage(host.name),
+                replace(self._damage(host.name), current_data=current_data),
                 {name: self._intact_files(name) for name in self.facts_by_host if name != host.name},
             )
             choices = chooser.choose(reverts_all=reverts_all)
@@ -81,15 +89,23 @@ class DamagedCluster:
         if fault is None:  # kube-vip and haproxy are static pods too
             faults = (service.fault for service in state.services if service.kind is ServiceKind.ENDPOINT)
             return Damage(needs_pods=any(faults))
-        return Damage(frozenset(fault.paths), fault.lacks_manifest, True, self._current_data(host))
+        return Damage(frozenset(fault.paths), fault.lacks_manifest, needs_pods=True)
 
-    def _current_data(self, host: str) -> str:
-        if self.facts_by_host[host].volume.members_on_disk:
+    async def _find_current_data(self, host: str, archived: ArchivedFiles) -> str:
+        """Return the member directory that was in use, if the master's settings no longer lead to any data."""
+        pod = next((pod for pod in archived.pods.values() if pod.component is ControlPlaneComponent.ETCD), None)
+        if pod is None or not pod.data or self.facts_by_host[host].volume.members_on_disk:
             return ""
+        usual = {facts.member.config.data for facts in self.facts_by_host.values() if facts.member.config}
         copies = [source for source in self.state.sources if source.kind is SourceKind.COPY and source.host == host]
-        in_use = [copy for copy in copies if copy.is_stranded or copy.is_ours]
-        newest = max(in_use, key=lambda copy: copy.written_s, default=None)
-        return newest.address.partition(":")[2] if newest else ""
+        ours = [copy.address.partition(":")[2] for copy in copies if copy.is_stranded or copy.is_ours]
+        moved = map(posixpath.dirname, ours)
+        script = query_script("observe/data_times.sh", {"directories": tuple(sorted({pod.data, *usual, *moved}))})
+        output = await self.cluster.query(host, script)
+        if output.exit_code != 0:
+            raise RefusedError(f"{host}: cannot look for etcd's data: {output.reason}", suggest_command("check"))
+        written_s = {path: int(time) for time, path in _DATA_TIME.findall(output.text)}
+        return choose_current_data(written_s, pod.data, usual)
 
     def _intact_files(self, host: str) -> dict[str, str]:
         facts = self.facts_by_host[host]

@@ -23,7 +23,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, unchecked
+from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.timeouts import COPY_S
 from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import OrchestratorError, UnverifiedError
@@ -60,6 +60,9 @@ async def check_replaced_files(
     for host, changed in paths.items():
         facts = after[host]
         findings += check_unread_settings(cluster.inventory.host(host), facts, changed)
+        if facts.volume.open_member and not before[host].volume.open_member:
+            what = f"etcd runs on {facts.volume.open_member}, but the other manifest would start it on other data"
+            findings.append(block(Check.DATA_VOLUME, host, what, "use an archive from after the data was moved"))
         if facts.api.encryption in changed:
             text = await read(host, facts.api.encryption)
             after[host] = _with_encryption(facts, text)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from hashlib import sha256
@@ -21,6 +21,8 @@ from orchestrator.frozen import Frozen
 
 _PAIR_SUFFIX = re.compile(r"(-key\.pem|\.(crt|cert|key|pub|pem))$")
 _AUTHORITY = re.compile(r"[/-]ca$")
+_SHORT_OUTAGE_S = 300
+_LONG_OUTAGE_S = 86400
 
 
 class Reason(StrEnum):
@@ -192,7 +194,7 @@ class FileChooser:
         current = self.facts.volume.open_member or self.damage.current_data
         if etcd and not current and self.facts.volume.members_on_disk:
             current = etcd.member_path
-        if not current or f"{current}/".startswith(f"{posixpath.normpath(pod.data)}/member/"):
+        if not current or _is_in(current, pod.data):
             return None
         is_unchanged = any(live.component is pod.component and live.data == pod.data for live in self.facts.pods)
         return None if is_unchanged else current
@@ -202,6 +204,25 @@ class FileChooser:
         if existing is None or existing.modified_s in (0, file.modified_s):
             return None
         return Side.MASTER if existing.modified_s > file.modified_s else Side.ARCHIVE
+
+
+def choose_current_data(written_s: Mapping[str, int], archived_data: str, usual: Collection[str]) -> str:
+    """Return the member directory that etcd has used last, given when each database on the master was written.
+
+    A copy is newer than its original if the operator has made it during the outage. So the archived directory gets a
+    period of grace, and a longer one if the other masters use it too.
+    """
+    newest = max(written_s, key=written_s.__getitem__, default="")
+    archived = [path for path in written_s if _is_in(path, archived_data)]
+    if not archived:
+        return newest
+    own = max(archived, key=written_s.__getitem__)
+    grace_s = _LONG_OUTAGE_S if set(usual) == {archived_data} else _SHORT_OUTAGE_S
+    return own if written_s[newest] - written_s[own] <= grace_s else newest
+
+
+def _is_in(member_path: str, data: str) -> bool:
+    return member_path.startswith(f"{posixpath.normpath(data)}/")
 
 
 def _pair_name(path: str) -> str:

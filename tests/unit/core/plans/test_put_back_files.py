@@ -10,7 +10,14 @@ from orchestrator.core.backups.host_changes import ExistingPath, HostPaths
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.trust import Certificate, StartRequirements
-from orchestrator.core.plans.put_back_files import ArchivedFiles, Damage, FileChooser, Reason, in_writing_order
+from orchestrator.core.plans.put_back_files import (
+    ArchivedFiles,
+    Damage,
+    FileChooser,
+    Reason,
+    choose_current_data,
+    in_writing_order,
+)
 from tests.support.builders import PODS, altered, masters
 
 PKI = "/etc/kubernetes/pki"
@@ -86,3 +93,19 @@ def test_manifest_must_name_the_live_data(data, reason, is_overridden):
 def test_manifests_are_written_after_the_files_that_their_pods_read():
     choices = chooser({}, Damage(needs_pods=True)).choose()
     assert in_writing_order(choices, MANIFESTS)[-1] == BALANCER
+
+
+@pytest.mark.parametrize(
+    ("other_is_newer_by_s", "usual", "expected"),
+    [
+        pytest.param(-9_000_000, (), "/old", id="a leftover of an upgrade"),
+        pytest.param(60, (), "/old", id="copied just now"),
+        pytest.param(3600, ("/old",), "/old", id="copied during the outage"),
+        pytest.param(3600, ("/new",), "/new", id="moved on all masters"),
+        pytest.param(3600, (), "/new", id="moved on the only master"),
+        pytest.param(9_000_000, ("/old",), "/new", id="moved on this master"),
+    ],
+)
+def test_data_of_a_master_without_a_manifest_is_found_by_its_time(other_is_newer_by_s, usual, expected):
+    written_s = {"/old/member": 10_000_000, "/new/member": 10_000_000 + other_is_newer_by_s}
+    assert choose_current_data(written_s, "/old", usual) == f"{expected}/member"
