@@ -84,6 +84,7 @@ def _with_live_data(state: ClusterState, observations: Observations, serving: Ma
     all_alarms = frozenset[str]().union(*alarms) if alarms else None
     data_agrees = _data_agrees(observations) if len(serving) > 1 else True
     young_s = age_s if 0 < age_s < NEW_CLUSTER_S else 0
+    is_emptied = all(view.lacks_kube_system for view in views)
     requires_user = any(view.requires_user for view in views)
     return replace(
         state,
@@ -93,7 +94,7 @@ def _with_live_data(state: ClusterState, observations: Observations, serving: Ma
         data_agrees=data_agrees,
         has_fresh_backup=any(_is_fresh(backup, views[0], observations) for backup in observations.trusted_backups),
         young_s=young_s,
-        lacks_kube_system=views[0].lacks_kube_system and all(facts.api.is_installed for facts in serving.values()),
+        lacks_kube_system=is_emptied and all(facts.api.is_installed for facts in serving.values()),
         auth_blocks_join=requires_user and not observations.is_aided,
     )
 

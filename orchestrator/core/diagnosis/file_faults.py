@@ -155,7 +155,8 @@ class _HostFiles:
         clauses = [describe_loss(lost, files) for lost, files in group_by_loss(self.facts).items()]
         clauses += dict.fromkeys(self._flaws.values())
         if len(clauses) > _MAX_DESCRIBED:
-            clauses[_MAX_DESCRIBED - 1 :] = [f"and {len(clauses) - _MAX_DESCRIBED + 1} more files are unusable"]
+            shown = clauses[: _MAX_DESCRIBED - 1]
+            clauses = [*shown, f"and {len(clauses) - len(shown)} more files are missing or unusable"]
         listing = shell_line(("ls", "-laR", posixpath.dirname(paths[0])))
         return Cause(printable(", ".join(clauses)), printable(self._remedy_without_archive(paths)), (listing,))
 

@@ -17,7 +17,7 @@ from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S, is_established
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import warn
-from orchestrator.core.text import format_duration, pluralize
+from orchestrator.core.text import format_duration, join_names, pluralize
 
 _EARLY_REVISION = 100
 _LATE_REVISION = 1000
@@ -36,10 +36,42 @@ def may_be_new(facts: HostFacts, now_s: float) -> bool:
     return bool(live.kube_system_uid) and not is_established(live, now_s)
 
 
+def find_emptied_members(serving: Mapping[str, HostFacts]) -> list[str]:
+    """Return the members that lack the kube-system of the member with the highest revision.
+
+    Raft compares only the logs, so a member that has replayed its WAL onto an empty database stays in the quorum.
+    """
+    views = {name: facts.member.live for name, facts in serving.items() if facts.member.live}
+    fullest = max(views, key=lambda name: views[name].revision, default=None)
+    if fullest is None or not views[fullest].kube_system_uid:
+        return []
+    emptied = []
+    for name, live in views.items():
+        is_other = live.lacks_kube_system or live.kube_system_uid not in (None, "", views[fullest].kube_system_uid)
+        # A host without an API server does not know a custom prefix.
+        if is_other and serving[name].api.etcd_prefix == serving[fullest].api.etcd_prefix:
+            emptied.append(name)
+    return emptied
+
+
+def _loss_on_some(serving: Mapping[str, HostFacts], emptied: Sequence[str]) -> tuple[DataLoss, list[Source]] | None:
+    """Leave a single member to `join`. With several, the leader from which one would get its data may be empty too."""
+    if len(emptied) == 1:
+        return None
+    sources = []
+    for name, facts in serving.items():
+        if name not in emptied and facts.member.config:
+            address = f"{name}:{facts.member.config.member_path}"
+            sources.append(Source(SourceKind.MEMBER, address, True, facts.volume.data_written_s))
+    return _empty_start(f"the members on {join_names(emptied)} have started empty"), sources
+
+
 def find_data_loss(
     serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
     """Return the loss, if there is one, and the sources from before it."""
+    if emptied := find_emptied_members(serving):
+        return _loss_on_some(serving, emptied)
     traces = {}
     for name, facts in serving.items():
         earlier = observations.earlier.get(name)

@@ -7,7 +7,7 @@ from dataclasses import replace
 from orchestrator.core.checks.trust import expired_certificates
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
 from orchestrator.core.diagnosis.links import Links, is_running
-from orchestrator.core.diagnosis.lost_data import may_be_new
+from orchestrator.core.diagnosis.lost_data import find_emptied_members, may_be_new
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
@@ -233,6 +233,9 @@ def _other_installation(facts: HostFacts, membership: Membership) -> Cause | Non
 def _while_running(member: Member, observations: Observations, membership: Membership) -> tuple[Data, Cause | None]:
     facts = observations.facts[member.host]
     assert facts.member.config is not None
+    if member.host in find_emptied_members(membership.serving):
+        summary = "etcd has started on an empty database, and lacks the other members' data"
+        return Data.DIVERGED, Cause(summary, outlook=Outlook.REJECTED)
     comparison = observations.comparison or ()
     if any(finding.checked and finding.host == member.host for finding in comparison):
         return Data.DIVERGED, Cause("the data differs from the other members' data", outlook=Outlook.REJECTED)

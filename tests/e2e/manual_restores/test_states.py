@@ -20,3 +20,10 @@ def test_printed_commands_lead_to_a_serving_cluster(state, tmp_path):
     if os.environ.get("RECORD"):
         shutil.copy(next(tmp_path.glob(f"*/{RECORD}")), RECORDS / f"{state.replace('/', '.')}.json.gz")
     shutil.rmtree(tmp_path / "hosts")  # each member preallocates 128 MB
+
+
+@pytest.mark.parametrize("named_by", ["manifest", "script"])
+def test_data_returns_to_its_subdirectory_after_the_loss_of_snap(named_by, tmp_path):
+    trial = [sys.executable, "-m", "tests.e2e.manual_restores.lost_snap", named_by, tmp_path]
+    assert subprocess.run([*LAPTOP_NAMESPACES, *trial], check=False, timeout=900).returncode == 0
+    shutil.rmtree(tmp_path / "hosts")

@@ -79,10 +79,13 @@ class Trial:
         names = "".join(f"{host.address} {self.site.peer_name(host)}\n" for host in self.masters)
         for host in self.masters:
             speed_up_standins(host_path(self.site, host, "/"))
-            LAYOUTS[self.state.procedure](host_path(self.site, host, "/"))
+            self._set_up_host(host_path(self.site, host, "/"))
             host_path(self.site, host, "/etc/hosts").write_text(f"127.0.0.1 localhost\n{names}")
         await self.cluster.switch_on()
         await self.cluster.wait_healthy(self.masters)
+
+    def _set_up_host(self, root):
+        LAYOUTS[self.state.procedure](root)
 
     async def _back_up(self):
         first = self.masters[0]

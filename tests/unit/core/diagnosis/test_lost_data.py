@@ -106,3 +106,21 @@ def test_named_backup_of_these_masters_shows_the_loss(facts, uid, is_ours, is_lo
     assert text.startswith("The data is gone") == is_lost
     assert command.startswith("orchestrator restore") == is_lost
     assert "--override quorum-healthy" in command
+
+
+@pytest.mark.parametrize("has_new_namespace", [False, True])
+@pytest.mark.parametrize(
+    ("emptied", "command"),
+    [
+        (["master-2"], "join -i i.yml master-2 "),
+        (["master-1", "master-2"], "restore -i i.yml --salvage --from master-3:"),
+    ],
+)
+def test_emptied_members_in_the_quorum_get_the_data_of_the_others(emptied, command, has_new_namespace):
+    facts = dict(YOUNG)
+    for name in emptied:
+        facts[name] = (
+            with_live(YOUNG[name], kube_system_uid="later", revision=12) if has_new_namespace else EMPTIED[name]
+        )
+    earlier = on_masters(LIVE_COPY, DataCopy("/data/member.old", NOW_S - 300, True))
+    assert diagnosis(facts, earlier=earlier)[1].startswith(f"orchestrator {command}")
