@@ -26,6 +26,8 @@ _CONFIRMATIONS = {"confirm", "destroyed", "volumes_done"}
 _PREVIEW = {"dry_run", "diff", "steps", "summary", "detailed_exitcode", "out", "runbook"}
 _THIS_TIME_ONLY = _DISPLAY | _CONFIRMATIONS | _PREVIEW
 """The options that carry over only to a retry."""
+_CHECKING = ("check", "fleet")
+"""The commands whose `--require-healthy` is about the control plane. A run's is about the applications."""
 _EXCLUSIVE = ({"at", "undo"},)
 _PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
 """The address of a snapshot that came through a pipe, which no later command can read."""
@@ -111,7 +113,7 @@ def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
     if step.kind == "program":  # its name is not quoted: it may be a shell variable
         line = " ".join((step.command, *map(quote_readably, step.arguments)))
         calls = [f"{line} {command}" for command in step.commands]
-        return " && ".join((*calls, *(render(further, typed) for further in step.then))) or line
+        return " && ".join((*calls, *(render(further, typed, inventory) for further in step.then))) or line
     suggested = apply_step(step, typed, inventory)
     return suggested.shell_line() if suggested else ""
 
@@ -153,6 +155,8 @@ def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None
     accepted = options_of(step.command)
     inherited = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _CLUSTER_OPTIONS
     options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
+    if (typed.command in _CHECKING) != (step.command in _CHECKING):
+        options.pop("require_healthy", None)
     changes = {"inventory": inventory, **step.options} if inventory else step.options
     suggested = _changed(Choices(step.command, step.arguments, options), changes)
     # The default inventory may describe another cluster.

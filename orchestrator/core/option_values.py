@@ -15,6 +15,7 @@ OVERRIDABLE = (
     "encryption-differs",
     "encryption-key",
     "etcd-servers",
+    "files-differ",
     "join-refused",
     "join-votes",
     "kubeadm-config",

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from orchestrator.core.checks.hosts import LOGIN_REFUSED_REMEDY, UNREACHABLE_REMEDY
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.member_paths import member_paths_from_peers
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.hosts.new_cluster import mark_new_clusters, suspect_new_clusters
 from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
@@ -116,14 +117,18 @@ async def observe(
                 store[host.name] = await gathering
         return store[host.name]
 
-    results = await asyncio.gather(*map(facts_of, hosts))
-    facts_by_host: dict[str, HostFacts] = {}
-    unreachable: dict[str, Output] = {}
-    for host, result in zip(hosts, results, strict=True):
-        if isinstance(result, HostFacts):
-            facts_by_host[host.name] = result
-        else:
-            unreachable[host.name] = result
+    async def relocate(name: str, member_path: str) -> None:
+        host = inventory.host(name)
+        result = await _gather_facts(host, connections, distro, scripts, clock, with_member=True, at=member_path)
+        results[name] = answers.whole[name] = result
+
+    gathered = await asyncio.gather(*map(facts_of, hosts))
+    results = {host.name: result for host, result in zip(hosts, gathered, strict=True)}
+    if with_members:
+        paths = member_paths_from_peers({name: each for name, each in results.items() if isinstance(each, HostFacts)})
+        await asyncio.gather(*map(relocate, paths, paths.values()))
+    facts_by_host = {name: result for name, result in results.items() if isinstance(result, HostFacts)}
+    unreachable = {name: result for name, result in results.items() if not isinstance(result, HostFacts)}
     marked = await _mark_new_clusters(Membership(inventory, facts_by_host), connections, scripts, clock)
     return Observation(marked, unreachable)
 
@@ -179,8 +184,9 @@ async def _gather_facts(
     clock: WallClock,
     *,
     with_member: bool,
+    at: str | None = None,
 ) -> HostFacts | Output:
-    """Return the facts of one host, or the failed output if they cannot be gathered."""
+    """Return the facts of one host, or the failed output. ``at`` is its `member` directory, if its peers show that."""
     remote = connections.remotes[host.name]
     before = clock.time()
     script = distro.host_query(host)
@@ -189,6 +195,9 @@ async def _gather_facts(
     if output.exit_code != 0 or not facts:
         return _as_failure(output)
     host_facts = distro.read_host(host, facts, _clock_offset_s(facts, before, clock.time()))
+    if at and host_facts.member.config:
+        etcd = replace(host_facts.member.config, member_path=at, seeks_member=False)
+        host_facts = replace(host_facts, member=replace(host_facts.member, config=etcd))
     volume_script = distro.volume_query(host, host_facts) if with_member and host.role is not Role.WORKER else None
     if volume_script is None:
         return host_facts

@@ -45,7 +45,7 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     saving_command = preview.render(preview.saving_step) if preview.saving_step else ""
     shows_steps = preview.shows_steps or bool(preview.verbose)
     resource_costs = preview.rows if preview.lists_objects else ()
-    console.print(Text(f"{render.PLAN_TITLES[plan.kind]} {plan.inventory.cluster}", style="bold"))
+    console.print(Text(render.plan_title(plan), style="bold"))
     print_labelled(console, (*render.subject_lines(plan), *render.consequence_lines(plan, brief=not shows_steps)))
     print_heading(console, "What will happen")
     if shows_steps:

@@ -28,6 +28,7 @@ from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
 from orchestrator.core.diagnosis.file_faults import hosts_to_examine
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
+from orchestrator.core.diagnosis.lost_data import find_emptied_members
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
 from orchestrator.core.diagnosis.observations.file_states import file_states_query, read_file_states
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
@@ -72,8 +73,10 @@ def first_observations(
 
 async def with_runs(cluster: Cluster, observations: Observations, read_history: ReadHistory) -> Observations:
     """Read the records of past runs if a master or kube-system is missing. A restore may explain either."""
-    views = [facts.member.live for facts in observations.membership.serving.values() if facts.member.live]
-    is_complete = sum(not live.lacks_kube_system for live in views) == len(observations.master_hosts)
+    serving = observations.membership.serving
+    views = [facts.member.live for facts in serving.values() if facts.member.live]
+    has_lost_data = find_emptied_members(serving) or any(live.lacks_kube_system for live in views)
+    is_complete = len(serving) == len(observations.master_hosts) and not has_lost_data
     has_runs = any(facts.markers.attempts for facts in observations.masters.values())
     if is_complete or observations.open_run or not has_runs:
         return observations

@@ -207,9 +207,14 @@ def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations:
 
 def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:
     """Return whether the members serve what a later run has restored. The operator has confirmed that loss."""
+    in_effect = (past.plan for past in observations.runs if past.plan.restores_snapshot and not past.undone_by)
+    planned_s = max((parse_timestamp(plan.made_at_utc) or 0 for plan in in_effect), default=0)
     for facts in observations.membership.serving.values():
         runs_s = [parse_timestamp(run[: len("20261123t030000z")]) or 0 for run in facts.markers.attempts]
         restored_s = observations.earlier.get(facts.host, EarlierData()).created_s
+        # An agent sets the old directory aside under a name of its own, and etcd writes there until the run stops it.
+        if 0 < copy.created_s <= planned_s <= restored_s and copy.written_s <= restored_s:
+            return True
         # The member serves a run's raised revision, and that run began between the copy's end and the new directory.
         if 0 < facts.markers.bumped_to <= facts.member.revision and any(
             copy.written_s <= run_s <= restored_s for run_s in runs_s

@@ -48,6 +48,7 @@ class Check(StrEnum):
     ETCD_OVERRIDES = "etcd-overrides"
     ETCD_PREFIX = "etcd-prefix"
     ETCD_SERVERS = "etcd-servers"
+    FILES_DIFFER = "files-differ"
     FORCE_NEW_CLUSTER = "force-new-cluster"
     IMAGE_GC = "image-gc"
     JOIN_REFUSED = "join-refused"

@@ -38,12 +38,16 @@ class LostSnap(Trial):
         self._shell("orchestrator restore -i demo.yml --snapshot backup.db --override quorum-healthy --confirm demo")
 
         await self._delete(f"{MEMBER}/snap", self.masters[1:2])
-        self._run_advice(f"orchestrator join -i demo.yml {self.masters[1].name}")
+        (join,) = self._advice()
+        assert join.startswith(f"orchestrator join -i demo.yml {self.masters[1].name}")
+        self._shell(f"{join} --confirm demo")
         await self._assert_data_is_in_subdirectory()
 
         await self._delete(f"{MEMBER}/snap", self.masters)
         self.options = "--snapshot backup.db"
-        self._run_advice("orchestrator restore ")
+        (restore,) = (command for command in self._advice() if "--salvage" not in command)
+        assert restore.startswith("orchestrator restore ")
+        self._shell(f"{restore} --confirm demo")
         await self._assert_data_is_in_subdirectory()
 
     async def _delete(self, path, hosts):
@@ -52,11 +56,9 @@ class LostSnap(Trial):
         await asyncio.gather(*(self.cluster.run(host, script) for host in hosts))
         await asyncio.sleep(3 * SETTLE_S)
 
-    def _run_advice(self, expected):
+    def _advice(self):
         result = self._check()
-        assert result["next"].startswith(expected), result
-        assert not result["choices"], result
-        self._shell(f"{result['next']} --confirm demo")
+        return list(filter(None, (result["next"], *result["choices"].values())))
 
     async def _assert_data_is_in_subdirectory(self):
         await self.cluster.wait_healthy(self.masters)

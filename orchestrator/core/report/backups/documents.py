@@ -7,7 +7,6 @@ from typing import Literal
 from pydantic import Field
 
 from orchestrator.core.backups.catalog import BackupMetadata
-from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.backups.wal_archive import WalCoverage
@@ -160,19 +159,6 @@ class ScheduleDocument(Document):
     changes: tuple[str, ...]
     restore_blockers: tuple[Finding, ...] = ()
     upload_warning: str | None = None
-
-
-class PutBackDocument(Document):
-    """The changes that `put-back` would make. That command writes archived files back to the masters.
-
-    Attributes:
-        masters: For each master, whether each archived path is missing, different or the same there.
-        without: The masters that are not in the archive.
-    """
-
-    kind: Literal["put-back"] = "put-back"
-    masters: dict[str, dict[str, FileState]]
-    without: tuple[str, ...]
 
 
 class BackupProblem(Frozen):

@@ -1,4 +1,4 @@
-"""The results of `backup` and its subcommands, of `salvage` and of `put-back`."""
+"""The results of `backup` and its subcommands, and of `salvage`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.foreign import Skipped, promising
-from orchestrator.core.backups.host_changes import FileState
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.salvage import SalvageCandidate
 from orchestrator.core.backups.wal_archive import WalCoverage, describe_gap, describe_window, merge_coverages
@@ -20,7 +19,6 @@ from orchestrator.core.report.backups.documents import (
     BackupDocument,
     BackupListDocument,
     ListedBackup,
-    PutBackDocument,
     SalvageDocument,
     ScheduleDocument,
     SnapshotComparison,
@@ -274,19 +272,6 @@ class ScheduleChange(Result):
         return ScheduleDocument(
             changes=self.diffs, restore_blockers=self.restore_blockers, upload_warning=self.upload_warning
         )
-
-
-@dataclass(frozen=True)
-class PutBackPlan(Result):
-    """How each file compares with the archive, by master and path. ``plan`` is None if no file differs."""
-
-    states: Mapping[str, Mapping[str, FileState]]
-    not_in_archive: tuple[str, ...]
-    plan: Plan | None = None
-
-    def document(self) -> PutBackDocument:
-        masters = {host: dict(host_states) for host, host_states in self.states.items()}
-        return PutBackDocument(masters=masters, without=self.not_in_archive)
 
 
 def _backup_entry(backup: StoredBackup, coverage: WalCoverage | None) -> ListedBackup:

@@ -16,6 +16,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.plans.restart_time import LONG_RESTART_S, better_batch, rolling_restart_s
 from orchestrator.core.report.documents import (
     ExpectedState,
@@ -60,7 +61,7 @@ NO_RETURN_NOTE = (
 # --- The plan -------------------------------------------------------------------------------------------
 
 
-PLAN_TITLES = {
+_TITLES = {
     PlanKind.RESTORE: "Restore etcd on",
     PlanKind.WORKERS: "Restart the workers of",
     PlanKind.JOIN: "Join one etcd member to",
@@ -81,6 +82,11 @@ _RAISED_ROLLBACK = (
     "if it cannot be prepared, that data is moved back, and every container restarts"
 )
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
+
+
+def plan_title(plan: Plan) -> str:
+    title = "Roll back the files on the masters of" if undoes_put_back(plan) else _TITLES[plan.kind]
+    return f"{title} {plan.inventory.cluster}"
 
 
 def subject_lines(plan: Plan) -> Lines:
@@ -224,6 +230,8 @@ def identity_lines(plan: Plan) -> Lines:
 
 
 def _describe_relation(plan: Plan) -> str:
+    if undoes_put_back(plan):
+        return f"rollback of run {plan.undoes}"
     return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
 
 

@@ -23,9 +23,9 @@ from orchestrator.core.report.plan.applications import effect_lines, effects_to_
 from orchestrator.core.report.plan.cost import change_heading, change_rows, cloud_lines, cost_lines, cost_warnings
 from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.overview import (
-    PLAN_TITLES,
     describe_phase,
     identity_lines,
+    plan_title,
     snapshot_lines,
     subject_lines,
 )
@@ -155,7 +155,7 @@ def make_report(
     return RunReport(
         cluster=plan.inventory.cluster,
         run=plan.run,
-        title=f"{PLAN_TITLES[plan.kind]} {plan.inventory.cluster}",
+        title=plan_title(plan),
         plan_sha256=plan.sha256,
         planned_by=plan.made_by,
         written_at_utc=written_at_utc,

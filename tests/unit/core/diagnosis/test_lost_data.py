@@ -124,3 +124,12 @@ def test_emptied_members_in_the_quorum_get_the_data_of_the_others(emptied, comma
         )
     earlier = on_masters(LIVE_COPY, DataCopy("/data/member.old", NOW_S - 300, True))
     assert diagnosis(facts, earlier=earlier)[1].startswith(f"orchestrator {command}")
+
+
+@pytest.mark.parametrize(("undone_by", "is_offered"), [("", False), ("20270101t000000z-0000", True)])
+def test_directory_that_an_agent_has_set_aside_in_a_run_is_not_offered(undone_by, is_offered):
+    facts = YOUNG | {"master-2": EMPTIED["master-2"]}
+    aside = DataCopy("/data/member.old-1", NOW_S - 255, True, created_s=NOW_S - 9000)
+    earlier = dict.fromkeys(facts, EarlierData(created_s=NOW_S - 250, restored_s=NOW_S - 250, copies=(aside,)))
+    run = PastRun(plan().model_copy(update={"made_at_utc": format_utc(NOW_S - 300)}), undone_by=undone_by)
+    assert bool(decision(facts, earlier=earlier, runs=[run], has_past=False).choices) == is_offered
