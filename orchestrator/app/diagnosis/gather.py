@@ -10,6 +10,7 @@ from typing import TypeVar
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
 from orchestrator.app.session.old_workers import compare_with_nodes
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.sources.catalog import (
     Schedules,
     find_local_backups,
@@ -25,8 +26,11 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
+from orchestrator.core.diagnosis.file_faults import hosts_to_examine
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
+from orchestrator.core.diagnosis.lost_data import find_emptied_members
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
+from orchestrator.core.diagnosis.observations.file_states import file_states_query, read_file_states
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
@@ -36,8 +40,9 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.settings.upgrade import Versions
-from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S
+from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S, QUERY_S
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
@@ -46,6 +51,7 @@ _USUAL_UNLISTED_NODES = 500
 
 ListStore = Callable[[], Awaitable[Mapping[str, StoredBackup]]]
 """Lists a further place with backups, by address. It is called only if the diagnosis may need one."""
+ReadHistory = Callable[[Cluster], Awaitable[RunHistory]]
 _Key = TypeVar("_Key", bound=str | tuple[str, str])
 _Answer = TypeVar("_Answer")
 
@@ -63,6 +69,22 @@ def first_observations(
         is_aided=cluster.distro.etcd.aided,
         now_s=cluster.clock.time(),
     )
+
+
+async def with_runs(cluster: Cluster, observations: Observations, read_history: ReadHistory) -> Observations:
+    """Read the records of past runs if a master or kube-system is missing. A restore may explain either."""
+    serving = observations.membership.serving
+    views = [facts.member.live for facts in serving.values() if facts.member.live]
+    has_lost_data = find_emptied_members(serving) or any(live.lacks_kube_system for live in views)
+    is_complete = len(serving) == len(observations.master_hosts) and not has_lost_data
+    has_runs = any(facts.markers.attempts for facts in observations.masters.values())
+    if is_complete or observations.open_run or not has_runs:
+        return observations
+    history = await optional(read_history(cluster), QUERY_S)
+    if isinstance(history, Unavailable):
+        cluster.reporter.note(f"the records of past runs were not read: {history.reason}")
+        return observations
+    return replace(observations, runs=history.runs)
 
 
 async def examine(cluster: Cluster, observations: Observations, *, tests_api: bool = True) -> Observations:
@@ -112,6 +134,8 @@ async def investigate(
         **await ask(cluster, queries.service_queries(observations, state), read_symptoms),
     }
     observations = replace(observations, symptoms=symptoms)
+    if reads_files:
+        observations = await _with_file_states(cluster, observations, hosts_to_examine(observations, state))
     is_etcd_healthy = len(state.serving) == len(observations.master_hosts)
     has_fault = any(service.fault for service in state.services)
     if reads_files and is_etcd_healthy and has_fault:
@@ -124,6 +148,24 @@ async def investigate(
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
     return observations
+
+
+async def _with_file_states(cluster: Cluster, observations: Observations, hosts: Sequence[str]) -> Observations:
+    scripts = {name: file_states_query(cluster.inventory.host(name), observations.facts[name]) for name in hosts}
+    return replace(observations, files=await ask(cluster, scripts, read_file_states))
+
+
+async def with_archives(cluster: Cluster, observations: Observations, findings: Sequence[Finding]) -> Observations:
+    """Look for secrets archives if files may be the fault."""
+    if observations.open_run or not (observations.files or assemble_state(observations, findings).file_faults):
+        return observations
+    from orchestrator.app.sources.newest_archives import find_archive_places
+
+    schedules = observations.schedules
+    if schedules is None:
+        schedules, _ = await query_schedules(cluster)
+    archives = await find_archive_places(cluster, schedules, observations.snapshot)
+    return replace(observations, schedules=schedules, archives=archives)
 
 
 async def _with_own_backups(
@@ -155,14 +197,17 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
     return replace(observations, backups={**observations.backups, **found}, backup_doubts=doubts)
 
 
-async def diagnose_control_plane(cluster: Cluster) -> Diagnosis:
+async def diagnose_control_plane(cluster: Cluster, read_history: ReadHistory | None = None) -> Diagnosis:
     """Diagnose without comparing the members' data, which would pause their writes."""
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.hosts_to_stop])
     observations = await examine(cluster, first_observations(cluster, observation))
+    if read_history:
+        observations = await with_runs(cluster, observations, read_history)
     observations = await investigate(cluster, observations, backups_s=COMPARE_FILES_S)
     # What would block a restore depends on options that only `check` and `plan` have.
     findings = check_all(cluster.inventory, None, observations.facts, frozenset())
-    return diagnose(observations, [finding for finding in findings if finding.name in MEANINGS])
+    findings = tuple(finding for finding in findings if finding.name in MEANINGS)
+    return diagnose(await with_archives(cluster, observations, findings), findings)
 
 
 async def diagnose_for_plan(

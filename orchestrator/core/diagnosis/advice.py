@@ -57,7 +57,7 @@ class Diagnosis:
     @property
     def candidates(self) -> tuple[Source, ...]:
         is_unexplained = self.verdict.step is Question.WHAT_IS_THE_CAUSE and not self.state.has_quorum
-        if self.state.misplacements:
+        if self.state.misplacements or self.verdict.step is Remedy.PUT_BACK:
             return ()
         is_in_doubt = any(source.is_forked or source.way_back for source in self.state.candidates)
         matters = self.verdict.chooses_data or is_unexplained or is_in_doubt
@@ -100,6 +100,9 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
     match verdict.step:
         case Remedy.CONTINUE_RUN:
             return suggest_command("status", state.open_run)
+        case Remedy.PUT_BACK:
+            unseen = [member.host for member in state.members if member.is_unseen and member.in_inventory]
+            return suggest_command("put-back", from_=state.archives[verdict.hosts[0]], without=unseen)
         case Remedy.JOIN:
             return suggest_command("join", verdict.hosts[0], override=verdict.overrides or None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:

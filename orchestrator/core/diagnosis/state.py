@@ -38,6 +38,7 @@ class Cause:
         commands: What root runs on that host to repair the cause, or to see what to repair. Each depends on
             the success of the one before.
         quote: The line of the log that shows the cause.
+        files: The configuration files that are confirmed to be wrong.
     """
 
     summary: str
@@ -45,6 +46,7 @@ class Cause:
     commands: tuple[str, ...] = ()
     outlook: Outlook = Outlook.REPAIRABLE
     quote: str = ""
+    files: tuple[str, ...] = ()
 
     @property
     def what(self) -> str:
@@ -70,6 +72,32 @@ class Misplacement:
     risks_data: bool = False
     needs_backup: bool = False
     stops_etcd: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class FileFault:
+    """A host's files are the fault, so an earlier version of them would repair it.
+
+    Attributes:
+        cause: Its remedy is the repair without an archive.
+        paths: The files that are missing, unusable or rejected.
+        lacks_manifest: Whether a component has no valid manifest. Only an archive knows the name of that file.
+        is_lost: Whether ``paths`` are missing or unusable, which explains the host's other faults.
+    """
+
+    host: str
+    cause: Cause
+    paths: tuple[str, ...] = ()
+    lacks_manifest: bool = False
+    is_lost: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class StaleMount:
+    """A host's pods mount a directory that was deleted."""
+
+    host: str
+    cause: Cause
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +134,8 @@ class Member:
     Attributes:
         host: The name in the inventory, or else in etcd's list.
         reachable: Whether the host could be examined. Null if it responded, but was too slow or refused the login.
-        is_lost: The operator has declared the machine lost, and nothing contradicts that.
+        is_lost: The operator has declared the machine lost, now or in a run, and nothing contradicts that.
+        excluded_by: The run that has excluded it, if it has not joined since. It must not start on its old disk.
         votes: Whether it counts towards this cluster's quorum.
         has_started: False if it was added to the cluster, but has never run.
         serves: Whether it is part of this cluster's working quorum.
@@ -131,6 +160,7 @@ class Member:
     revision: int = 0
     written_s: int = 0
     fault: Cause | None = None
+    excluded_by: str | None = None
 
     @property
     def needs_new_data(self) -> bool:
@@ -394,6 +424,7 @@ class ClusterState:
         data_agrees: Whether the healthy members have the same data.
         has_fresh_backup: Whether the running cluster was backed up a moment ago.
         young_s: The cluster's age, if it is so young that it may have started empty by mistake.
+        lacks_kube_system: Whether an etcd that an API server uses has no such namespace.
         blockers: The findings that block a restore of all masters.
         can_set_up_masters: Whether `join` can make a master of an empty machine.
         auth_blocks_join: Whether etcd's authentication is on, and would refuse the requests of `join`.
@@ -402,6 +433,7 @@ class ClusterState:
         needs_manual_strategy: Whether too few masters can be restored for the distribution's agent to get a quorum.
         doubts: Why only the operator may choose the data at each of these addresses.
         search_notes: What the search for data has passed over, and where it was cut short.
+        archives: For each host with a known secrets archive, the value of `put-back --from` that finds it.
     """
 
     members: tuple[Member, ...]
@@ -415,6 +447,7 @@ class ClusterState:
     loss: DataLoss | None = None
     has_fresh_backup: bool = False
     young_s: float = 0
+    lacks_kube_system: bool = False
     defects: tuple[Defect, ...] = ()
     blockers: tuple[Finding, ...] = ()
     can_set_up_masters: bool = False
@@ -429,6 +462,15 @@ class ClusterState:
     doubts: Mapping[str, str] = field(default_factory=dict)
     search_notes: tuple[str, ...] = ()
     searched: tuple[str, ...] = ()
+    file_faults: tuple[FileFault, ...] = ()
+    archives: Mapping[str, str] = field(default_factory=dict)
+    stale_mounts: tuple[StaleMount, ...] = ()
+
+    @property
+    def repairable_file_faults(self) -> list[FileFault]:
+        """The faults without those of empty machines, which `join` or a rebuild sets up."""
+        empty = {member.host for member in self.members if member.is_empty}
+        return [fault for fault in self.file_faults if fault.host not in empty]
 
     @property
     def voters(self) -> list[Member]:

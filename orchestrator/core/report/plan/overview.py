@@ -17,6 +17,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
 from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.plans.restart_time import LONG_RESTART_S, better_batch, rolling_restart_s
 from orchestrator.core.report.documents import (
     ExpectedState,
@@ -61,7 +62,7 @@ NO_RETURN_NOTE = (
 # --- The plan -------------------------------------------------------------------------------------------
 
 
-PLAN_TITLES = {
+_TITLES = {
     PlanKind.RESTORE: "Restore etcd on",
     PlanKind.WORKERS: "Restart the workers of",
     PlanKind.JOIN: "Join one etcd member to",
@@ -86,6 +87,11 @@ _JOBS_ROLLBACK = (
     "if it cannot be prepared, that data is moved back, and they may"
 )
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
+
+
+def plan_title(plan: Plan) -> str:
+    title = "Roll back the files on the masters of" if undoes_put_back(plan) else _TITLES[plan.kind]
+    return f"{title} {plan.inventory.cluster}"
 
 
 def subject_lines(plan: Plan) -> Lines:
@@ -230,6 +236,8 @@ def identity_lines(plan: Plan) -> Lines:
 
 
 def _describe_relation(plan: Plan) -> str:
+    if undoes_put_back(plan):
+        return f"rollback of run {plan.undoes}"
     return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
 
 
