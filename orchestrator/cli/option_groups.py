@@ -26,6 +26,7 @@ _GROUPS: dict[str, dict[str, tuple[str, ...]]] = {
         "Unreachable or lost hosts": ("--late", "--without", "--destroyed"),
         "Output": _OUTPUT,
     },
+    "rollback": {_COMMON: ("--inventory", "--dry-run", "--confirm"), **_RESTORE_GROUPS},
     "changes": {
         _COMMON: ("--inventory", "--since", "--namespace", "--deleted", "--diff"),
         "Data to read": ("--wal", "--snapshot", "--identity", "--encryption-config"),
@@ -54,6 +55,7 @@ def group_options(command_name: str, options: Sequence[Any]) -> dict[str, list[A
     groups = {}
     for heading, flags in _GROUPS.get(command_name, {}).items():
         groups[heading] = [remaining.pop(flag) for flag in flags if flag in remaining]
+    groups = {heading: members for heading, members in groups.items() if members}
     groups["Other options" if groups else "Options"] = list(remaining.values())
     return groups
 

@@ -72,7 +72,7 @@ def put_back(
     Also restores their manifests and configuration. Writes only what is missing, or what `check` finds to be the
     fault, and first shows the files. Does not start or stop any service.
 
-    Example: orchestrator put-back -i cluster.yml --from latest --identity backup-key.txt
+    Example: orchestrator put-back -i cluster.yml --from latest
     """
     from orchestrator.adapters.screen.backup_tables import print_put_back
     from orchestrator.app.put_back import command as putting_back

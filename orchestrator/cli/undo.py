@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orchestrator.cli import complete, options
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 
 if TYPE_CHECKING:
     from orchestrator.app.session.session import Session
@@ -71,7 +72,7 @@ def abort(
     _run_and_show(request, session, as_json)
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def rollback(
     inventory: options.Inventory,
     run: RunToRollBack = None,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 import shlex
 from collections.abc import Mapping, Sequence
@@ -65,6 +66,15 @@ def parse_rate(text: str) -> float:
     if not rate:
         raise UsageError(f"invalid rate {text!r} (expected for example 800K, 2.5M, 1G)")
     return rate
+
+
+def parent_directories(path: str) -> list[str]:
+    """Return the directories above an absolute path, from the nearest to `/`."""
+    directories = []
+    while (parent := posixpath.dirname(path)) != path:
+        directories.append(parent)
+        path = parent
+    return directories
 
 
 def pluralize(number: int, noun: str, plural: str = "") -> str:

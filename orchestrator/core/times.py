@@ -22,6 +22,7 @@ _UNIT_S = {
 _NAMED_PERIODS = {"hourly": "1h", "daily": "1d", "weekly": "1w", "hour": "1h", "day": "1d", "week": "1w"}
 _NUMBER = r"[0-9]{1,12}(?:\.[0-9]{1,9})?"
 _TERM = rf"({_NUMBER}) ?([a-z]+)"
+_COMPACT_TIME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 _DAYS_BACK = {"today": 0, "yesterday": 1}
 _NAMED_CLOCKS = {"noon": "12:00", "midnight": "00:00"}
 _DAY = r"today|yesterday|[0-9]{4}[-/.][0-9]{1,2}[-/.][0-9]{1,2}|[0-9]{1,2}[-/.][0-9]{1,2}[-/.][0-9]{4}"
@@ -54,6 +55,15 @@ def parse_period(text: str, bare_unit_s: int | None = None) -> int:
     if seconds.denominator != 1:
         raise UsageError(f"invalid period {text!r}: it is not a whole number of seconds")
     return int(seconds)
+
+
+def parse_timestamp(text: str) -> float | None:
+    """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
+    compact = text.replace("-", "").replace(":", "").upper()
+    try:
+        return datetime.fromisoformat(compact).timestamp() if _COMPACT_TIME.fullmatch(compact) else None
+    except ValueError:
+        return None
 
 
 def _normalize(text: str) -> str:

@@ -77,4 +77,5 @@ def test_documented_overrides_match_checks() -> None:
     overridable = {
         name for name, _, call in finding_calls() if any(keyword.arg == "can_override" for keyword in call.keywords)
     }
+    overridable.add(Check.FILES_DIFFER)  # it never blocks; its override makes `put-back` write more
     assert listed == overridable | SNAPSHOT_READER_CHECKS == set(OVERRIDABLE)

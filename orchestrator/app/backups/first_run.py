@@ -14,7 +14,7 @@ from orchestrator.core.backups.schedules import job_unit
 from orchestrator.core.model.call import Script
 from orchestrator.core.monitor.state import BackupState
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups.first_run import FirstRun
+from orchestrator.core.report.runs.first_run import FirstRun
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.timeouts import SCHEDULED_BACKUP_S
 

@@ -42,9 +42,9 @@ from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups.first_run import FirstRun
 from orchestrator.core.report.backups.results import ScheduleChange
 from orchestrator.core.report.backups.schedule import schedule_lines
+from orchestrator.core.report.runs.first_run import FirstRun
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import (
     group_reasons,

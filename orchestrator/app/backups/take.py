@@ -37,7 +37,6 @@ from orchestrator.core.backups.catalog import (
     backup_candidates,
     describe_backup,
     make_backup_name,
-    parse_timestamp,
 )
 from orchestrator.core.backups.consistency import (
     ConsistencyResult,
@@ -63,6 +62,7 @@ from orchestrator.core.report.backups.results import BackupResult
 from orchestrator.core.settings.since_snapshot import kubernetes_versions
 from orchestrator.core.text import format_utc, group_reasons, pluralize
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
+from orchestrator.core.times import parse_timestamp
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_command
 from orchestrator.etcd import keyspace

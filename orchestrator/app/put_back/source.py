@@ -11,7 +11,6 @@ from orchestrator.app.put_back.choice import DamagedCluster
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.sources.archives import Archive, NoArchiveError, open_archive, own_copy_error
 from orchestrator.app.sources.newest_archives import ArchiveShelf, join_archives, require_trusted
-from orchestrator.core.backups.catalog import parse_timestamp
 from orchestrator.core.backups.locations import (
     LatestScheduled,
     LocalLocation,
@@ -20,6 +19,7 @@ from orchestrator.core.backups.locations import (
     parse_location,
     parse_snapshot,
 )
+from orchestrator.core.times import parse_timestamp
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 
 

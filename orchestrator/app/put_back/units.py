@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -26,7 +26,7 @@ def refuse_running(
     return RefusedError(
         f"{join_names(list(running))}: with these files, a running unit could start etcd without the cluster's data; "
         f"run there: systemctl stop {all_units}; if all data is lost, `restore --with-secrets` restores both",
-        _systemctl_then("stop", running, inventory, suggest_retry()),
+        _on_hosts_then("systemctl stop", running, inventory, suggest_retry()),
     )
 
 
@@ -35,11 +35,11 @@ def suggest_start(
 ) -> NextStep:
     """Return the command that starts those of the units that are stopped, followed by ``then``."""
     stopped = _in_states(units, facts_by_host, _STOPPED_STATES)
-    return _systemctl_then("start --no-block", stopped, inventory, then) if stopped else then
+    return _on_hosts_then("systemctl start --no-block", stopped, inventory, then) if stopped else then
 
 
 def _in_states(
-    units: Mapping[str, Sequence[str]], facts_by_host: Mapping[str, HostFacts], states: Iterable[str]
+    units: Mapping[str, Sequence[str]], facts_by_host: Mapping[str, HostFacts], states: Collection[str]
 ) -> dict[str, list[str]]:
     found = {}
     for host, names in units.items():
@@ -48,7 +48,7 @@ def _in_states(
     return found
 
 
-def _systemctl_then(verb: str, units: Mapping[str, Sequence[str]], inventory: Inventory, then: NextStep) -> NextStep:
-    commands = {host: [f"systemctl {verb} {shell_line(names)}"] for host, names in units.items()}
+def _on_hosts_then(command: str, units: Mapping[str, Sequence[str]], inventory: Inventory, then: NextStep) -> NextStep:
+    commands = {host: [f"{command} {shell_line(names)}"] for host, names in units.items()}
     step = suggest_on_hosts(commands, inventory)
     return replace(step, then=(*step.then, then))

@@ -24,12 +24,7 @@ from orchestrator.core.backups.archive_choice import (
     rank_fit,
     unchanged_since_s,
 )
-from orchestrator.core.backups.catalog import (
-    SECRETS_SUFFIX,
-    describe_stored_backup,
-    parse_timestamp,
-    strip_backup_suffix,
-)
+from orchestrator.core.backups.catalog import SECRETS_SUFFIX, describe_stored_backup, strip_backup_suffix
 from orchestrator.core.backups.host_files import (
     MAX_HOST_FILES_BYTES,
     ArchiveMetadata,
@@ -47,6 +42,7 @@ from orchestrator.core.backups.locations import (
     parse_snapshot,
 )
 from orchestrator.core.text import format_utc, join_names, printable
+from orchestrator.core.times import parse_timestamp
 from orchestrator.distros.encryption_file import with_equal_encryption
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import NewerFormatError

@@ -115,7 +115,7 @@ async def find_archive_places(
     for directory in directories:
         listings[f"{str(directory).rstrip('/')}/"], _ = await list_archive_directory(directory, cluster)
     found = [(name, place) for place, files in listings.items() for name in _newest_first(files, cluster)]
-    places = {}
+    places: dict[str, str] = {}
     for name, place in sorted(found):
         hosts = [host.name for host in cluster.inventory.hosts_to_stop if name.host in (host.name, ALL_HOSTS)]
         places |= dict.fromkeys(hosts, place)

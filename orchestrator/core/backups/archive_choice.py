@@ -11,8 +11,9 @@ import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from orchestrator.core.backups.catalog import SECRETS_SUFFIX, StoredBackup, parse_timestamp
+from orchestrator.core.backups.catalog import SECRETS_SUFFIX, StoredBackup
 from orchestrator.core.backups.host_files import ArchiveMetadata, ScheduledArchiveMetadata
+from orchestrator.core.times import parse_timestamp
 
 ALL_HOSTS = ""
 """The placeholder host name of an archive that contains the files of all hosts."""

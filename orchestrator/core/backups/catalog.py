@@ -12,13 +12,13 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from typing import TYPE_CHECKING
 
 from orchestrator.core.hosts.encryption import key_fingerprints
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
+from orchestrator.core.times import parse_timestamp
 from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError, load_stored, validate_stored
@@ -34,7 +34,6 @@ SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
-_COMPACT_TIME = re.compile(r"[0-9]{8}T[0-9]{6}Z")
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
 
@@ -242,15 +241,6 @@ def is_backup_of(file: str, cluster: str) -> bool:
 def make_backup_name(cluster: str, at_utc: str) -> str:
     """Return the name for a new backup, such as `prod-1-20261123t030000z`. These names sort by time."""
     return f"{cluster}-{at_utc.replace('-', '').replace(':', '').lower()}"
-
-
-def parse_timestamp(text: str) -> float | None:
-    """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
-    compact = text.replace("-", "").replace(":", "").upper()
-    try:
-        return datetime.fromisoformat(compact).timestamp() if _COMPACT_TIME.fullmatch(compact) else None
-    except ValueError:
-        return None
 
 
 def newest_good_backup(

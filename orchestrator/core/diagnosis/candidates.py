@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid, parse_timestamp
+from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
@@ -16,6 +16,7 @@ from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
+from orchestrator.core.times import parse_timestamp
 
 _MAX_COPIES = 9
 """Each candidate is downloaded. This allows for the original and two attempts on each of three masters."""

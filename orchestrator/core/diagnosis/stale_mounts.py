@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator
-from pathlib import PurePosixPath
 
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observed import Observations
@@ -30,7 +29,7 @@ def find_stale_mounts(observations: Observations, state: ClusterState) -> Iterat
         if members and facts.volume.is_unused:
             continue
         # A mount's root is relative to its filesystem, so only the last name can be compared with a flag's path.
-        used_names = {part for path in facts.needs.hashes for part in PurePosixPath(path).parent.parts}
+        used_names = {part for path in facts.needs.hashes for part in posixpath.dirname(path).split("/") if part}
         stale = [mount for mount in host_health.deleted_mounts if posixpath.basename(mount.root) in used_names]
         if not stale:
             continue

@@ -28,8 +28,8 @@ def member_paths_from_peers(facts_by_host: Mapping[str, HostFacts]) -> dict[str,
 
 def _usual_subpath(facts_by_host: Mapping[str, HostFacts]) -> str | None:
     """Return where in the volume the peers have their database, if they agree. Running members count first."""
-    running = set()
-    stopped = set()
+    running: set[str] = set()
+    stopped: set[str] = set()
     for facts in facts_by_host.values():
         etcd = facts.member.config
         if etcd and etcd.member_path in facts.volume.members_on_disk and etcd.member_path.startswith(f"{etcd.data}/"):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Collection
-from pathlib import PurePosixPath
 
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.text import parent_directories
 
 NO_HASH = "missing"
 """What ``StartRequirements.hashes`` has for a file that the host lacks."""
@@ -40,10 +40,10 @@ def group_by_loss(facts: HostFacts) -> dict[str, list[str]]:
 
 def _outermost_without(path: str, present: Collection[str]) -> str:
     lost = path
-    for directory in PurePosixPath(path).parents[:-2]:  # `/` and `/etc` are always there
+    for directory in parent_directories(path)[:-2]:  # `/` and `/etc` are always there
         if any(other.startswith(f"{directory}/") for other in present):
             break
-        lost = str(directory)
+        lost = directory
     return lost
 
 

@@ -48,7 +48,7 @@ class Reason(StrEnum):
         return self in (Reason.NOT_THE_FAULT, Reason.UNNEEDED_MANIFEST)
 
 
-class Side(StrEnum):
+class NewerSide(StrEnum):
     MASTER = "master"
     ARCHIVE = "archive"
 
@@ -64,7 +64,7 @@ class FileChoice(Frozen):
 
     is_written: bool
     reason: Reason
-    newer: Side | None = None
+    newer: NewerSide | None = None
     detail: str = ""
 
 
@@ -199,11 +199,11 @@ class FileChooser:
         is_unchanged = any(live.component is pod.component and live.data == pod.data for live in self.facts.pods)
         return None if is_unchanged else current
 
-    def _newer_side(self, file: HostFile) -> Side | None:
+    def _newer_side(self, file: HostFile) -> NewerSide | None:
         existing = self.found.existing.get(file.path)
         if existing is None or existing.modified_s in (0, file.modified_s):
             return None
-        return Side.MASTER if existing.modified_s > file.modified_s else Side.ARCHIVE
+        return NewerSide.MASTER if existing.modified_s > file.modified_s else NewerSide.ARCHIVE
 
 
 def choose_current_data(written_s: Mapping[str, int], archived_data: str, usual: Collection[str]) -> str:

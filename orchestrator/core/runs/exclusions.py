@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from orchestrator.core.backups.catalog import parse_timestamp
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.runs.past import PastRun
+from orchestrator.core.times import parse_timestamp
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from tests.sim.clock import VirtualClock
 from tests.unit.core.applications.cloud import Cloud
 from tests.unit.core.applications.databases import INSTANCES, cloudnative_pg
-from tests.unit.core.applications.objects import pvc, stored, workload
+from tests.unit.core.applications.objects import DELETING, pvc, stored, volume, workload
 
 HOME = "worker-1"
 AWAY = "worker-2"
@@ -105,3 +105,27 @@ def ready_status(since_s):
     container = {"name": "app", "containerID": CONTAINER, "restartCount": 0, "state": {"running": {"startedAt": since}}}
     ready = {"type": "Ready", "status": "True", "lastTransitionTime": since}
     return {"phase": "Running", "conditions": [ready], "containerStatuses": [container]}
+
+
+def cron_job(last_run):
+    return stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, {"lastScheduleTime": last_run})
+
+
+def begin_work(shop):
+    shop.add(volume("ledger", "ledger"), pvc("ledger", **DELETING))
+    shop.add(
+        stored("Job", "shop/pay", {"completions": 1, "ttlSecondsAfterFinished": 60}, {"active": 1}),
+        cron_job("2026-11-21T02:00:00Z"),
+    )
+
+
+def finish_work(shop):
+    complete = {"conditions": [{"type": "Complete", "status": "True"}]}
+    shop.add(stored("Job", "shop/pay", {"completions": 1}, complete), cron_job("2026-11-22T02:00:00Z"))
+    kind, name, content = volume("newer", "newer")
+    content["metadata"]["creationTimestamp"] = format_utc(unix_time())
+    shop.add((kind, name, content), pvc("newer"))
+
+
+def hide_servers(shop):
+    shop.reports_servers = False

@@ -14,9 +14,9 @@ from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError
 from tests.sim.commands.objects import Objects, is_parked
-from tests.sim.commands.shop import AWAY, HOME, Shop, unix_time
+from tests.sim.commands.shop import AWAY, HOME, Shop, begin_work, finish_work, hide_servers, unix_time
 from tests.sim.commands.site import simulate
-from tests.unit.core.applications.objects import DELETING, pvc, stored, volume
+from tests.unit.core.applications.objects import stored, volume
 
 PLAIN = "plain"
 NO_PROTECT = "--no-protect"
@@ -82,18 +82,6 @@ def run(column, change, *, before=None, at=None):
     return simulate(story, park=column.command != NO_PARKING)
 
 
-def cron_job(last_run):
-    return stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, {"lastScheduleTime": last_run})
-
-
-def begin_work(shop):
-    shop.add(volume("ledger", "ledger"), pvc("ledger", **DELETING))
-    shop.add(
-        stored("Job", "shop/pay", {"completions": 1, "ttlSecondsAfterFinished": 60}, {"active": 1}),
-        cron_job("2026-11-21T02:00:00Z"),
-    )
-
-
 def rescue_volume(shop):
     shop.add(volume("ledger", "ledger", "Retain"))
 
@@ -106,14 +94,6 @@ def carry_on(shop):
     shop.add(stored("Node", "worker-3", creationTimestamp=format_utc(unix_time())))
 
 
-def finish_work(shop):
-    complete = {"conditions": [{"type": "Complete", "status": "True"}]}
-    shop.add(stored("Job", "shop/pay", {"completions": 1}, complete), cron_job("2026-11-22T02:00:00Z"))
-    kind, name, content = volume("newer", "newer")
-    content["metadata"]["creationTimestamp"] = format_utc(unix_time())
-    shop.add((kind, name, content), pvc("newer"))
-
-
 def after_work(column):
     return run(column, carry_on, before=begin_work)
 
@@ -121,10 +101,6 @@ def after_work(column):
 def promote_new_pod(shop):
     shop.switch_over()
     shop.recreated.add(shop.primary)
-
-
-def hide_servers(shop):
-    shop.reports_servers = False
 
 
 @every_column

@@ -10,9 +10,8 @@ from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.report.plan.overview import summary_lines
 from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError
-from tests.sim.commands.shop import Shop, key_of, unix_time
+from tests.sim.commands.shop import Shop, begin_work, finish_work, hide_servers, key_of, unix_time
 from tests.sim.commands.site import simulate
-from tests.sim.commands.test_protections import begin_work, finish_work, hide_servers
 from tests.unit.core.applications.databases import cloudnative_pg
 from tests.unit.core.applications.objects import pvc, stored, volume
 

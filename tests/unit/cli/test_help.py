@@ -56,12 +56,13 @@ def test_root_help_lists_every_command_with_its_own_summary() -> None:
 
 
 def listed_options(text: str) -> list[str]:
-    return re.findall(r"^  (?:-\w, )?(--[a-z-]+)(?: \S+)?  ", text, re.MULTILINE)
+    rows = re.findall(r"^  (?:-\w, )?(--[a-z-]+(?: / --[a-z-]+)?)(?: \S+)?  ", text, re.MULTILINE)
+    return [option for row in rows for option in row.split(" / ")]
 
 
 def test_restore_lists_the_common_options_first(pages: dict[str, str]) -> None:
     first = next(filter(listed_options, pages["restore --help"].split("\n\n")))
-    assert listed_options(first) == ["--inventory", "--snapshot", "--protect", "--dry-run", "--confirm"]
+    assert listed_options(first) == ["--inventory", "--snapshot", "--dry-run", "--confirm"]
 
 
 def test_long_option_lists_are_grouped(pages: dict[str, str]) -> None:

@@ -43,6 +43,7 @@ def every_option(name, text):
     for key, option in options_of(name).items():
         value = "3" if key in NUMBERS else VALIDATED.get(key, text)
         changes[key] = True if option.is_flag or option.count else value
+    changes.pop("protect", None)  # no suggestion has it
     return changes
 
 

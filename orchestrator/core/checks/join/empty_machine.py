@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from pathlib import PurePosixPath
 
 from orchestrator.core.checks.etcd import check_etcd_settings
 from orchestrator.core.checks.hosts import check_host_usable
@@ -24,7 +23,7 @@ from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
-from orchestrator.core.text import join_names, printable
+from orchestrator.core.text import join_names, parent_directories, printable
 
 OLDEST_MINOR = 22
 """The first kubeadm that reads the configuration format v1beta3."""
@@ -198,8 +197,7 @@ def _created_with_encryption(new: Replacement) -> list[str]:
     """Return the copied file and its directories, one of which the API server mounts."""
     if new.copied_encryption is None:
         return []
-    path = PurePosixPath(new.copied_encryption)
-    return [str(created) for created in (path, *path.parents)]
+    return [new.copied_encryption, *parent_directories(new.copied_encryption)]
 
 
 def _check_manifests(new: Replacement) -> Iterator[Finding]:

@@ -62,7 +62,7 @@ def test_unparsable_line_counts_as_missing(line: str) -> None:
 
 def test_directory_only_has_to_exist() -> None:
     directory = HostFile("/etc/kubernetes", FileKind.DIRECTORY, 0o755)
-    line = "directory\t700 etcd 1 etcd 1\t?\t\t/etc/kubernetes"
+    line = "directory\t700 etcd 1 etcd 1 0\t?\t\t/etc/kubernetes"
     assert state(line, directory) is FileState.SAME
     assert find_directory_conflict([directory], parse_host_paths(line)) == ""
     assert (
