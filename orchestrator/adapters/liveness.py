@@ -1,7 +1,32 @@
 """Decides when a silent connection gets a new login, and when its host is unreachable. No other module does.
 
-`docs/architecture.md` shows the states. This module knows nothing of SSH. It counts ticks instead of reading a clock,
-so that a busy or sleeping laptop does not count against a host.
+Each connection in use has one state. Bytes from the host lead back to RESPONSIVE, or to OVERDUE while a ping is late.
+
+    state          entered when                                                   timeouts   new login
+    RESPONSIVE     the host sends data, or replies to a ping within 2 s           run        no
+    BLOCKED        sshd is silent after the first login, or resolves a name       pause      no
+    OVERDUE        a ping is late                                                 pause      no
+    RECONNECTING   one of those two has lasted too long, or the connection ends   pause      beside the old connection
+    UNREACHABLE    reconnecting has failed while the route worked                 run        instead of it
+    LOST           reconnecting has failed for another reason                     run        instead of it
+
+The times are in `core.timeouts`, and `--host-timeout` scales them.
+
+- BLOCKED may last 30 s, because PAM and DNS block sshd, or 90 s for several names together. A change of network at that
+  moment is noticed only afterwards.
+- Any other silence of 4 s, or of 10 s during an upload, begins a new login. Each of its stages may take 30 s. The first
+  connection to answer a ping is kept, and the other is dropped with its prompt. An idle worker reconnects when it is
+  needed. If DNS is down, the login uses the host's known addresses.
+- A host that refuses that login is up. Its old connection gets 90 s to recover, and the login is repeated once.
+- A host that ignores it, while its bastion and another host respond, is unreachable within 40 s. Calls that need it
+  keep trying for another 30 s. Until sshd greets a login, another try starts beside it every 9 s.
+- A host's silence does not count while its bastion is not RESPONSIVE, and the host fails when its bastion does.
+- If all hosts are silent, none is to blame. Timeouts pause for about 90 s, and the bastion is reconnected.
+- A gateway may reply to pings although it has lost the host. So a new login also begins if a shell does not acknowledge
+  a call in 10 s, or a session does not open in 30 s.
+
+This module knows nothing of SSH. It counts ticks instead of reading a clock, so that a busy or sleeping laptop does not
+count against a host. `tests/sim/test_reconnects.py` tests the rules with generated delays and faults.
 """
 
 from __future__ import annotations

@@ -1,8 +1,12 @@
 """Shares the laptop's link among the hosts, so that its own queue never makes a healthy host look dead.
 
-Bytes that were written to a socket cannot be overtaken or taken back. So they wait here instead, and only as many are
-in flight as the link's measured throughput allows. This module knows nothing of SSH, and reads only the
-event loop's clock.
+Bytes that were written to a socket cannot be overtaken or taken back. So they wait here instead:
+
+- Data in flight is limited to the measured throughput * (round-trip time + `QUEUE_S`), but at least 32 KB.
+- Calls to masters are never queued. Uploads have priority over workers.
+- Timeouts count from delivery. Unacknowledged data counts as delivered once later data arrives, or after `WINDOW_S`.
+
+This module knows nothing of SSH, and reads only the event loop's clock.
 """
 
 from __future__ import annotations

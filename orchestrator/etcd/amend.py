@@ -1,8 +1,8 @@
 """Add one transaction to a snapshot, as etcd would have stored it. Unlike a request, this works during an alarm.
 
 The transaction may also carry a revision bump. It then has the raised revision, it begins with an entry without key or
-value, and the revision before it is marked as compacted. That differs from `etcdutl --bump-revision --mark-compacted`
-in two ways:
+value, and the revision before it is marked as compacted, in `scheduledCompactRev` and `finishedCompactRev`. That
+differs from `etcdutl --bump-revision --mark-compacted` in two ways:
 
 - The compacted revision is one below the newest. etcd 3.4 refuses to hash a compacted revision, which verification
   needs even if the API servers have already written.

@@ -22,7 +22,11 @@ SCHEDULER = "orchestrator-parked"
 
 
 def parked_pod(value: bytes, node: str) -> bytes:
-    """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later."""
+    """Return the stored pod, parked. It records ``node``, in case a backup of the parked pod is restored later.
+
+    What kubelet reports, such as addresses and container statuses, is removed. `qosClass`, device claims and the
+    conditions of readiness gates stay.
+    """
     spec = {"nodeName": None, "schedulerName": SCHEDULER}
     status = {"phase": "Pending", "nominatedNodeName": node or None}
     parked = patch_object("Pod", without_kubelet_report(value), {"spec": spec, "status": status})

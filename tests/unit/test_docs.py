@@ -27,6 +27,7 @@ HOW_IT_WORKS = ROOT / "docs/how-it-works.md"
 FOREIGN_OPTIONS = {
     "--collect",
     "--config-file",
+    "--enable-v2",
     "--etcd-servers",
     "--control-plane",
     "--file",

@@ -4,6 +4,12 @@ On its own, each of them relists up to two minutes later. Meanwhile, a kube-prox
 for a Service whose pods were all replaced, and one that has not routes to terminated pods. So the workers that will
 run those pods restart kubelet first, and then every kube-proxy restarts. The steps only save time: if one is skipped or
 fails, the workers phase reaches the same state.
+
+1. The kubelets restart for DNS first, then for parked pods, which have their own batches, then on each Service's other
+   workers. `if-needed` skips those other workers if they have a stateful pod, which could become unready. A worker's
+   kube-proxy restarts with its kubelet if the Service `kubernetes` is unreachable there.
+2. The other kube-proxies restart once the restored DNS is ready or, if DNS is unchanged, once all those Services are.
+   If the Services cannot start early, the kube-proxies keep running.
 """
 
 from __future__ import annotations

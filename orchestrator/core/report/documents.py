@@ -118,7 +118,7 @@ class ResultDocument(Document):
         healthy: Whether the applications meet `--require-healthy`, or null if they were not checked.
         applications: Which workloads are ready after a restore or a rollback, and which webhooks reject writes.
         to_check: The plan's effects to review after the run, such as a Job that it has interrupted.
-        held_back: The commands that release what `--protect` has held back.
+        held_back: The commands that release what the run has held back.
         next_backup: The command that takes a backup, if the WAL archive needs one to begin its next window.
         install_schedule: The command that installs the backup schedule, if a joined or rebuilt master lacks it.
         jobs: After `backup schedule`, the jobs that it has run once.

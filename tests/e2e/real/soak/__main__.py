@@ -1,5 +1,9 @@
 """`make real-soak RUNS=30 SEED=1` tries the seeds from SEED on, one after another, on one kubeadm cluster.
 
+Each seed picks a file or flag of the control plane, on one master or on all three. It deletes, truncates or corrupts
+it, or copies it from another master, and restarts what reads it. The cluster suffers if, 25 seconds later, an API
+server refuses a write, a controller is down, or a lease is not renewed. That is measured without `orchestrator`.
+
 If the cluster suffers both before and after `check`, the diagnosis or its evidence must name the file or flag, and the
 verdict must not be "fine". No verdict may replace data, because no fault touches any. The command exits with 1 if more
 than a tenth of the faults that did harm were missed, and leaves the cluster running.
