@@ -121,10 +121,10 @@ class Laptop:
     program: tuple[str, ...] = (str(PROGRAM),)
     _commands: int = 0
 
-    def json(self, *arguments: str | Path) -> Any:
-        """Run a command that must succeed, and return its JSON."""
+    def json(self, *arguments: str | Path, code: int = 0) -> Any:
+        """Run a command that must exit with ``code``, and return its JSON."""
         ended = self.run(*arguments, "--json")
-        assert ended.code == 0, ended
+        assert ended.code == code, ended
         return json.loads(ended.out)
 
     def run(self, *arguments: str | Path) -> FinishedCommand:

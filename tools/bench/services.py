@@ -129,7 +129,7 @@ class ServicesBench:
 
     def _restore(self) -> None:
         inventory = self._scene.with_policies("bench", {"workers": {"restart": "if-needed"}})
-        self._laptop.json(*self._scene.restore_by(inventory), "--protect", "-v")
+        self._laptop.json(*self._scene.restore_by(inventory), "-v")
 
     def _roll_back(self) -> None:
         self._laptop.json("rollback", *self._scene.confirmed, "-v")

@@ -1,10 +1,10 @@
-"""Real controllers start on the copy of `--protect`. The tests stand in for kubelet and for the storage's attacher."""
+"""Real controllers start on the edited copy. The tests stand in for kubelet and for the storage's attacher."""
 
 from __future__ import annotations
 
 import json
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from hashlib import sha256
 
 import pytest
@@ -16,6 +16,7 @@ from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, WriteKind
@@ -103,6 +104,9 @@ def deploy(cluster):
             "jobTemplate": {"spec": {"template": BATCH}},
         }
         cluster.create("batch/v1", "CronJob", name, spec=schedule)
+    deploy_token_renewal(cluster)
+    once = {"spec": BATCH["spec"] | {"restartPolicy": "Never"}}
+    cluster.create("batch/v1", "Job", "victim", spec={"backoffLimit": 0, "template": once})
     shards = {"completionMode": "Indexed", "completions": 2, "parallelism": 2, "template": BATCH}
     cluster.create("batch/v1", "Job", "shards", spec=shards)
     size = {"storage": "1Gi"}
@@ -111,12 +115,24 @@ def deploy(cluster):
     cluster.create("v1", "PersistentVolume", "disk", spec={**modes, "capacity": size, "csi": source})
     cluster.create("v1", "PersistentVolumeClaim", "data", spec={**modes, "resources": {"requests": size}})
     cluster.start_database("old")
-    wait(lambda: len(cluster.names("pods")) == 6)
+    wait(lambda: len(cluster.names("pods")) == 8)
+
+
+def deploy_token_renewal(cluster):
+    cluster.plane.kubectl("create", "serviceaccount", "renewer")
+    cluster.plane.kubectl("create", "role", "renewer", "--resource=secrets", "--verb=patch")
+    cluster.plane.kubectl("create", "rolebinding", "renewer", "--role=renewer", "--serviceaccount=default:renewer")
+    template = {"spec": BATCH["spec"] | {"serviceAccountName": "renewer"}}
+    schedule = {"schedule": "* * * * *", "concurrencyPolicy": "Forbid", "jobTemplate": {"spec": {"template": template}}}
+    cluster.create("batch/v1", "CronJob", "token", spec=schedule)
 
 
 def work(cluster):
-    """Finish the runs and one shard, and move the database."""
-    for cron_job in ("nightly", "pruned"):
+    """Finish the runs and one shard, fail a Job, and move the database."""
+    (victim,) = cluster.pods_of("victim")
+    cluster.patch(f"pod/{victim}", status={"phase": "Failed"})
+    cluster.plane.kubectl("wait", "--for=condition=Failed", "job/victim")
+    for cron_job in ("token", "nightly", "pruned"):
         (run,) = cluster.runs_of(cron_job)
         cluster.finish(*cluster.pods_of(run))
         cluster.plane.kubectl("wait", "--for=condition=Complete", f"job/{run}")
@@ -144,7 +160,7 @@ def restored(tmp_path_factory):
     with ControlPlane(folder, programs) as plane:
         cluster = Cluster(plane)
         deploy(cluster)
-        runs = {name: cluster.runs_of(name)[0] for name in ("nightly", "pruned", "orphan")}
+        runs = {name: cluster.runs_of(name)[0] for name in ("nightly", "pruned", "orphan", "token")}
         backup = open_snapshot(plane.snapshot(folder / "backup.db"))
         work(cluster)
         final_status = cluster.get(f"job/{runs['nightly']}")["status"]
@@ -154,7 +170,7 @@ def restored(tmp_path_factory):
     live = index_outlines(current.keys, b"/registry/")
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
     forecast_input = ForecastInput(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
-    forecast = forecast_applications(forecast_input, protects=True)
+    forecast = forecast_applications(replace(forecast_input, scope=CopyScope(corrections=True, protections=True)))
     amendment = amend(backup, new_values(ordered_writes(forecast.placement, forecast.writes, None), snapshot, live), 0)
     write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
 
@@ -208,3 +224,23 @@ def test_a_cron_job_with_forbid_goes_on_without_repeating_its_run(restored, cron
     assert restored.cluster.pods_of(run) == []
     suspended = [write.name for write in restored.forecast.writes if write.kind is WriteKind.SUSPEND_JOB]
     assert (f"default/{run}" in suspended) == (cron_job == "orphan")
+
+
+def test_a_job_that_has_failed_since_waits_and_can_run_again(restored):
+    cluster = restored.cluster
+    cluster.plane.kubectl("wait", "--for=condition=Suspended", "job/victim")
+    assert cluster.pods_of("victim") == []
+
+    cluster.patch("job/victim", spec={"suspend": False})
+
+    cluster.finish(*wait(lambda: cluster.pods_of("victim")))
+    cluster.plane.kubectl("wait", "--for=condition=Complete", "job/victim")
+
+
+def test_a_run_that_may_have_written_a_secret_is_repeated(restored):
+    run = restored.runs["token"]
+    assert "conditions" not in restored.cluster.get(f"job/{run}")["status"]
+
+    restored.cluster.finish(*restored.cluster.pods_of(run))
+
+    restored.cluster.plane.kubectl("wait", "--for=condition=Complete", f"job/{run}")

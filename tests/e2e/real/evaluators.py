@@ -1,4 +1,4 @@
-"""What a protected restore must not do to the applications. Their logs and the hosts' own records are the evidence."""
+"""What a restore must not do to the applications. Their logs and the hosts' own records are the evidence."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Timeline:
 
 @dataclass(frozen=True, slots=True)
 class Evaluators:
-    """``effects`` are the kinds and subjects that the protected plan has named."""
+    """``effects`` are the kinds and subjects that the plan has named."""
 
     apps: Applications
     timeline: Timeline

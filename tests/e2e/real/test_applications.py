@@ -26,9 +26,8 @@ from tests.e2e.real.evaluators import BACK_WITHIN_S, Evaluators, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
 from tests.e2e.real.verdict import Verdict
 
-PREVENTED_BY_DEFAULT = ("disk-deleted", "volume archive-disk")
-PREVENTABLE = {
-    PREVENTED_BY_DEFAULT,
+PREVENTED = {
+    ("disk-deleted", "volume archive-disk"),
     ("disk-unreserved", "volume spare-disk"),
     ("runs-again", "Job office/invoice"),
     ("runs-again", "CronJob office/report"),
@@ -73,24 +72,23 @@ def scene(apps, shared_scene, tmp_path_factory):
         yield replace(scene, real=grown)
 
 
-def test_plan_names_every_effect_and_suggests_protection(scene, laptop):
+def test_plan_names_every_effect(scene, laptop):
     assert_plan_names_every_effect(scene, laptop)
     planned = laptop.run(*plan_command(scene), "--diff")
     assert planned.code == 0, planned
-    assert "--protect" in planned.out.rpartition("next: ")[2], planned
-    for _, subject in PREVENTABLE | UNAVOIDABLE:
+    for _, subject in UNAVOIDABLE:
         assert describe_subject(subject) in planned.out, planned
 
 
-def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, laptop, tmp_path):
+def test_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, laptop, tmp_path):
     """The laptop dies twice in the outage, once while pods are parked, and in two phases of the rollback."""
     saved = tmp_path / "plan.json"
-    planned = laptop.json(*plan_command(scene), "--protect", "-o", saved)
+    planned = laptop.json(*plan_command(scene), "-o", saved)
     resume = ("resume", *scene.confirmed)
 
     with Verdict() as verdict:
         with verdict.requires("the plan keeps only the effects that it cannot prevent"):
-            assert effects(planned) & (PREVENTABLE | UNAVOIDABLE) == UNAVOIDABLE
+            assert effects(planned) & (PREVENTED | UNAVOIDABLE) == UNAVOIDABLE
         with watch_mounts(scene.real, MOVED_DISK, (WORKER, MASTER)) as mounts:
             timeline = Timeline()
             scene.abandon_in("stop", laptop, "apply", saved, "--confirm", scene.real.machines.name)
@@ -107,7 +105,7 @@ def test_protected_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene
             with verdict.requires("the command that status prints releases a parked pod"):
                 release_queue_by_hand(scene, apps, laptop)
             restored = Laptop(tmp_path / "fourth", None).run(*resume)
-            assert restored.code == 0, restored
+            assert restored.code == 21, restored
             evaluators = Evaluators(apps, timeline, mounts, effects(planned))
             evaluators.evaluate(verdict)
         evaluate_protection(verdict, scene, apps, timeline.began_s)
@@ -131,7 +129,7 @@ def test_the_survivors_data_protects_without_a_quorum(scene, apps, laptop, tmp_p
     with Verdict() as verdict:
         with verdict.requires("the plan names every effect"):
             assert_plan_names_every_effect(scene, laptop)
-        planned = laptop.json(*plan_command(scene), "--protect", "-o", saved)
+        planned = laptop.json(*plan_command(scene), "-o", saved)
         apply = ("apply", saved, "--confirm", scene.real.machines.name, "--require-healthy", "--json")
         with watch_mounts(scene.real, MOVED_DISK, (WORKER, MASTER)) as mounts:
             timeline = Timeline()
@@ -160,8 +158,8 @@ def effects(planned):
 def assert_plan_names_every_effect(scene, laptop):
     planned = laptop.json(*plan_command(scene))
     named = effects(planned)
-    assert (PREVENTABLE | UNAVOIDABLE) - named == {PREVENTED_BY_DEFAULT}
-    writes = {(write["kind"], write["name"]) for write in planned["plan"]["default_writes"]}
+    assert named & (PREVENTED | UNAVOIDABLE) == UNAVOIDABLE
+    writes = {(write["kind"], write["name"]) for write in planned["plan"]["protection"]["writes"]}
     assert ("retain-volume", "archive-disk") in writes
     placed = {(write["kind"], write["name"]) for write in planned["plan"]["placement"]["writes"]}
     assert ("carry-node", "worker-2") in placed

@@ -94,7 +94,7 @@ def has_started(real, pod):
     return bool(kubectl(real, "exec", pod, "--container=postgres", "--", "hostname"))
 
 
-def restore_with_head_start(user, arguments, databases):
+def restore_with_head_start(user, arguments, databases, code=0):
     """The stale primaries win the race: their pods start while nothing else can hold an election."""
     real = user.real
     patroni = databases[2]
@@ -109,7 +109,7 @@ def restore_with_head_start(user, arguments, databases):
         time.sleep(HEAD_START_S)
         race.close()
         ended = process.end()
-    assert ended.code == 0, ended
+    assert ended.code == code, ended
     return json.loads(ended.out)
 
 
@@ -216,8 +216,9 @@ def test_without_any_evidence_the_databases_are_fenced_and_the_printed_commands_
     each(SURVIVORS, lambda worker: power_off(user.real, worker))
     each(SURVIVORS, lambda worker: power_on(user.real, worker))
 
-    result = restore_with_head_start(user, ("restore", *options, "--protect", *user.confirmation), databases)
+    result = restore_with_head_start(user, ("restore", *options, *user.confirmation), databases, code=21)
 
     assert result["healthy"] is False
     assert user.release(result, databases) == {database.name for database in databases}
     assert_no_loss(clients, databases)
+    user.laptop.json("resume", "-i", user.real.inventory, result["run"], *user.confirmation)

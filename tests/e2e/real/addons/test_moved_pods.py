@@ -52,7 +52,8 @@ def test_moved_pods_stay_and_bad_changes_are_undone(real, laptop):
     del inventory["workers"]["hosts"][WORKERS[-1]]
     smaller = real.inventory.with_name("unlisted.yml")
     smaller.write_text(yaml.safe_dump(inventory))
-    laptop.json("rollback", "-i", smaller, *user.confirmation)
+    rolled_back = laptop.json("rollback", "-i", smaller, *user.confirmation)
+    assert configured.name in [workload["name"] for workload in rolled_back["applications"]["unconfirmed"]]
 
     kubectl(real, "delete", "limitrange/bad")
     on_unlisted = json.dumps({"spec": {"nodeName": WORKERS[-1], "terminationGracePeriodSeconds": 1}})

@@ -10,7 +10,7 @@ def test_a_moved_pod_does_not_run_twice_after_a_take_over(real, laptop, tmp_path
     user = User(real, laptop)
     apps = Applications(real)
     apps.deploy()
-    restore = ("restore", *user.back_up(), "--override", "quorum-healthy", "--protect", *user.confirmation)
+    restore = ("restore", *user.back_up(), "--override", "quorum-healthy", *user.confirmation)
     apps.work(apps.move_queue, apps.replace_database)
     Scene(real).abandon_in("api", laptop, *restore)
     run = json.loads(laptop.run("status", "-i", real.inventory, "--json").out)["run"]

@@ -58,7 +58,7 @@ def test_aided_restore_survives_dead_laptops_and_a_reboot_and_is_rolled_back(app
     old_revision = revision(scene.real)
     confirmed = ("-i", inventory, "--confirm", machines.name)
     since_s = now_s()
-    scene.abandon_in("keep", laptop, *scene.restore_by(inventory), "--strategy", "aided", "--protect")
+    scene.abandon_in("keep", laptop, *scene.restore_by(inventory), "--strategy", "aided")
 
     machines.kill("master-2")
     machines.wake("master-2")
