@@ -118,6 +118,7 @@ def finish(
     inventory: options.Inventory,
     run: RunToFinish = None,
     dry_run: options.DryRun = False,
+    override: options.Override = None,
     without: options.Without = None,
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
@@ -136,7 +137,7 @@ def finish(
     from orchestrator.app.session.session import Session
     from orchestrator.app.stored_runs.undo import UndoRequest
 
-    request = UndoRequest("finish", run, frozenset(), RunOptions(volumes_done), dry_run)
+    request = UndoRequest("finish", run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
     session = Session(
         inventory,
         host_timeout=host_timeout,

@@ -55,6 +55,7 @@ OVERRIDABLE = (
     "tools",
     "unhashed",
     "unknown-api-server",
+    "v2-store",
     "volumes-hook",
     "worker-api",
     "worker-api-unknown",

@@ -302,7 +302,10 @@ restarting Dask worker has reconnected by then."""
 SCHEDULED_BACKUP_S = 7200
 """The time limit of `templates/units/backup.service`."""
 OPTIONAL_COPY_S = 60
-"""How long a rollback may be delayed by a copy that only raises the revision."""
+"""How long a rollback may be delayed by a copy on which no data depends."""
+
+OPTIONAL_UPLOAD_S = 2 * OPTIONAL_COPY_S
+"""When the upload of that copy is abandoned. The link was measured to carry it in half that time, but may slow down."""
 
 MAX_CLOCK_AHEAD_S = 15 * 60
 """How far in the future a backup may be dated, because clocks differ. A later date means that a clock is wrong."""

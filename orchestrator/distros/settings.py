@@ -133,6 +133,7 @@ def build_etcd_config(
         owner=owner,
         quota_bytes=_quota(settings.get("quota-backend-bytes", "")),
         forces_new_cluster=_is_true(settings.get("force-new-cluster", "")),
+        enables_v2=_is_true(settings["enable-v2"]) if settings.get("enable-v2") else None,
         checks_peers=_checks_peers(settings),
         join_flags=(
             *(f"--{name}={settings[name]}" for name in _JOIN_SETTINGS if settings.get(name)),

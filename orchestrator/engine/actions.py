@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
@@ -9,9 +10,11 @@ from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
 from orchestrator.core.runs.progress import is_plain_command, suggest_resume
+from orchestrator.core.text import format_duration
+from orchestrator.core.timeouts import OPTIONAL_UPLOAD_S
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.transfer import TransferManager
-from orchestrator.errors import HaltedError
+from orchestrator.errors import HaltedError, suggest_command
 from orchestrator.ports import PushSource, Remote, Reporter
 
 
@@ -58,17 +61,7 @@ class ActionRunner:
         remote = self.remotes[step.host]
         match step.act:
             case Push() as push:
-                if self.transfers:
-                    return await self._transfer(step.host, push, self.transfers)
-                source = await self.open_source(push)
-                total_bytes = source.size_bytes
-                return await remote.push(
-                    source,
-                    push.path,
-                    push.sha256,
-                    self.attempt,
-                    lambda done_bytes: self.reporter.transfer_progress(step.host, done_bytes, total_bytes),
-                )
+                return await self._push_in_time(step.host, push)
             case Pause() as pause:
                 if not await self.confirm_pause(pause):
                     raise HaltedError(pause.question, suggest_resume(self.plan.run, volumes_done=True))
@@ -76,11 +69,27 @@ class ActionRunner:
                 return await self.hooks.run(step, hook)
         return await remote.run_action(step.name, self.attempt, self.command(step))
 
-    async def _transfer(self, host: str, push: Push, transfers: TransferManager) -> ActionOutcome:
+    async def _push_in_time(self, host: str, push: Push) -> ActionOutcome:
+        """Raise HaltedError if an optional copy is too slow, so that the plain rollback takes over."""
+        if push.source_host or not self.plan.is_optional_copy:
+            return await self._push(host, push)
+        try:
+            async with asyncio.timeout(OPTIONAL_UPLOAD_S):
+                return await self._push(host, push)
+        except TimeoutError:
+            message = f"the copy has not reached {host} within {format_duration(OPTIONAL_UPLOAD_S)}"
+            raise HaltedError(message, suggest_command("rollback", self.plan.run)) from None
+
+    async def _push(self, host: str, push: Push) -> ActionOutcome:
         def report_progress(done_bytes: int, total_bytes: int) -> None:
             self.reporter.transfer_progress(host, done_bytes, total_bytes)
 
-        return await transfers.copy_to(host, push, lambda: self.open_source(push), report_progress)
+        if self.transfers:
+            return await self.transfers.copy_to(host, push, lambda: self.open_source(push), report_progress)
+        source = await self.open_source(push)
+        return await self.remotes[host].push(
+            source, push.path, push.sha256, self.attempt, lambda done: report_progress(done, source.size_bytes)
+        )
 
     def command(self, step: Step) -> Command:
         """Return the command that the step runs on its host. The wrapper that runs it writes the step's marker."""

@@ -10,6 +10,7 @@ version of a member that is down may be unknown when the plan is made.
 | 3.4    | the status lists no alarms                   | `query_client.sh`                              |
 | 3.4    | no learners                                  | `core/plans/join/rejoin.py`                    |
 | 3.4    | etcdctl needs `ETCDCTL_API=3`                | every call of etcdctl                          |
+| 3.4    | `--enable-v2` is the default                 | `core/checks/v2_store.py`                      |
 | 3.3    | `snapshot restore` has no `--wal-dir`        | `stage/restore.sh`                             |
 | 3.2.10 | a database must list its free pages          | `core/checks/bump.py`                          |
 """
@@ -47,7 +48,7 @@ def has_learners(version: str) -> bool:
 
 
 def has_old_api(version: str) -> bool:
-    """Return whether the status omits the alarms, and etcdctl speaks the v2 API by default."""
+    """Return whether the status omits the alarms, and etcd and etcdctl speak the v2 API by default."""
     return _is_before(version, (3, 4, 0))
 
 

@@ -48,6 +48,7 @@ from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.key_trial import key_blockers
+from orchestrator.core.checks.v2_store import NO_COPY_OF_V2, has_v2_store
 from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.disks import DiskUse
@@ -135,6 +136,10 @@ class RollbackRequest:
     def latest(self) -> LoadedRun:
         return self.failed or self.target
 
+    @property
+    def has_v2_store(self) -> bool:
+        return has_v2_store(self.facts_by_host.values())
+
 
 class EditedRollbackRun(RunExtension):
     async def remake_snapshot(self, session: Session) -> Path:
@@ -173,6 +178,8 @@ async def choose_rollback(request: RollbackRequest, outer: Session) -> ChosenRol
     Jobs                  any     a minute, if it is small      plain, with a warning
     only the revision     up      a minute, if it is small      plain
     only the revision     down    not at all
+
+    If etcd has a v2 store, which a copy would lack, only the first two rows lead to a copy.
     """
     restore = request.target.plan
     if request.plain.leaves_no_quorum or not may_have_served(restore, request.target.state.records):
@@ -191,10 +198,11 @@ async def choose_rollback(request: RollbackRequest, outer: Session) -> ChosenRol
 
 async def _find_need(request: RollbackRequest, cluster: Cluster) -> CopyNeed:
     restore = request.target.plan
+    may_raise_revision = not request.failed and not request.has_v2_store
     return CopyNeed(
         for_data=may_have_stateful_data(restore) or await _has_live_volumes(request, cluster),
         for_jobs=request.protects and restored_by(restore).has_work,
-        for_revision=revision_helps(request.plain, restore, cluster.inventory) and not request.failed,
+        for_revision=may_raise_revision and revision_helps(request.plain, restore, cluster.inventory),
     )
 
 
@@ -215,6 +223,8 @@ async def _try_copy(
 ) -> ChosenRollback | Unavailable:
     plain = request.plain
     restore = request.target.plan
+    if request.has_v2_store and not need.for_data:
+        return Unavailable(NO_COPY_OF_V2)
     # Wait long only while an API server is ready, and no unfinished run keeps anything else down.
     is_up = not request.latest.state.run_locks and await _is_api_ready(plain, cluster)
     if not (is_up or need.for_data or need.for_jobs):
@@ -282,9 +292,12 @@ async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, ma
         raise OrchestratorError("the applications cannot be examined")
     is_small = checked.scan.facts.size_bytes <= max_bytes
     if needs_copy(effects.writes) or holds_back_jobs(effects.writes):
-        chosen: ChosenRollback | Unavailable = Unavailable("the old data is too large to copy only for Jobs")
-        if needs_copy(effects.writes) or is_small:
+        if needs_copy(effects.writes) or (is_small and not request.has_v2_store):
             chosen = await _plan_copy(request, checked, forecast, session)
+        elif request.has_v2_store:
+            chosen = Unavailable(NO_COPY_OF_V2)
+        else:
+            chosen = Unavailable("the old data is too large to copy only for Jobs")
         if isinstance(chosen, Unavailable):
             unedited = await forecast_without_edits(checked, forecast, cluster)
             return _unprotected(plain, unedited.applications, chosen.reason)

@@ -479,7 +479,8 @@ async def _build_plan(
         parking=pods.parking if undone.may_stop_pods else None,
     )
     if kind is PlanKind.FINISH:
-        return undo.model_copy(update={"findings": tuple(finish.check_same_cluster(undone, runs))})
+        findings = (*finish.check_same_cluster(undone, runs), *finish.check_copies(undone, runs))
+        return undo.model_copy(update={"findings": findings})
     if not kind.reverts_a_run:
         return undo
     undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})

@@ -31,6 +31,7 @@ from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snap
 from orchestrator.core.checks.split import check_split_cluster
 from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.checks.trust import check_certificate_expiry, check_etcd_certificates, check_shared_credentials
+from orchestrator.core.checks.v2_store import check_v2_is_lost
 from orchestrator.core.checks.volume import check_data_volume, check_disk_space
 from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -142,6 +143,7 @@ def _check_cluster(
     yield from check_split_cluster(membership)
     yield from check_equal_keys({name: facts for name, facts in control_plane.items() if facts.api.is_installed})
     if snapshot:
+        yield from check_v2_is_lost(facts for _, facts in masters)
         yield from check_snapshot_matches(snapshot, masters, inventory.left_out, is_own=is_own)
         yield from check_snapshot_nodes(
             snapshot, [(host, facts_by_host[host.name]) for host in inventory.hosts if host.name in facts_by_host]

@@ -49,6 +49,7 @@ class EtcdConfig:
         seeks_member: Whether ``member_path`` must be searched for on the host, because the configuration omits it.
         quota_bytes: The database size above which the member becomes read-only.
         forces_new_cluster: Whether etcd is started with `--force-new-cluster`.
+        enables_v2: The value of `--enable-v2`, or None if it is not set.
         checks_peers: Whether the member compares its data with its peers' at startup, before it responds to them.
         other_peer_urls: The member's peer URLs after ``peer_url``.
         server_files: The member's server certificates and keys, if it has separate certificates for acting as a client.
@@ -78,6 +79,7 @@ class EtcdConfig:
     seeks_member: bool = False
     quota_bytes: int = DEFAULT_QUOTA_BYTES
     forces_new_cluster: bool = False
+    enables_v2: bool | None = None
     checks_peers: bool = False
     other_peer_urls: tuple[str, ...] = ()
     client_ports: frozenset[int] = frozenset()

@@ -17,7 +17,13 @@ INPUT_FILE_FLAG_SUFFIXES = (
 )
 """Source: the command line references of Kubernetes and etcd."""
 
-_SWITCHES = ("force-new-cluster", "experimental-initial-corrupt-check", "peer-client-cert-auth", "peer-auto-tls")
+_SWITCHES = (
+    "enable-v2",
+    "experimental-initial-corrupt-check",
+    "force-new-cluster",
+    "peer-auto-tls",
+    "peer-client-cert-auth",
+)
 """Boolean flags, which never take the next word as their value (Go, package flag).
 
 They are listed because a manifest may start etcd from a shell script. There the next word may be `;` or `>log`, which

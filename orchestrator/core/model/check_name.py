@@ -142,6 +142,7 @@ class Check(StrEnum):
     UNITS = "units"
     UNKNOWN_API_SERVER = "unknown-api-server"
     UNKNOWN_MEMBER = "unknown-member"
+    V2_STORE = "v2-store"
     VOLUMES_HOOK = "volumes-hook"
     WAL_ARCHIVE = "wal-archive"
     WAL_DIR = "wal-dir"

@@ -104,6 +104,7 @@ class Site:
         self.downloads = 0
         self.download_s = 0
         self.facts = {}
+        self.etcd_settings = {}
         self.kubelets = {}
         self.silent = set()
         self._published = {}
@@ -183,7 +184,7 @@ class Site:
         reporter = QuietReporter()
         reporter.phase = lambda name, *_: self._trigger(name)
         reporter.note = self.notes.append
-        distro = _distro(self.world, self.facts, self.kubelets)
+        distro = _distro(self.world, self.facts, self.etcd_settings, self.kubelets)
 
         async def log_in(hosts, _):
             failures = dict.fromkeys(self.silent.intersection(hosts), _NO_ROUTE)
@@ -300,7 +301,7 @@ class _Remote(SimRemote):
         return await super().query(command)
 
 
-def _distro(world, changed_facts, kubelets):
+def _distro(world, changed_facts, etcd_settings, kubelets):
     views = builders.masters(len(world.masters), quorum=True)
     tools = (RestoreTool(ToolLocation.HOST, "/usr/local/bin/etcdutl", "3.5.21"),)
 
@@ -316,7 +317,7 @@ def _distro(world, changed_facts, kubelets):
             if master.etcd:
                 live = replace(view.member.live, revision=master.etcd.revision, has_quorum=world.has_quorum(master))
             view = with_data_entries(view, master)
-            view = builders.altered(view, **changed_facts)
+            view = builders.altered(view, config=replace(view.member.config, **etcd_settings), **changed_facts)
             return builders.altered(view, markers=reported.markers, live=live, tools=tools, owner="0:0 700 ?")
 
     return Distro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)

@@ -14,14 +14,15 @@ from orchestrator.core.hosts.host_facts import Disk
 from orchestrator.core.inventory.declared import HookPlace
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.report.plan.overview import PlanPreview
-from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError
+from orchestrator.errors import HaltedError, NotConfirmedError, OrchestratorError, RefusedError
 from tests.sim.commands.objects import DATABASE_BYTES
 from tests.sim.commands.shop import AWAY, HOME, Shop
 from tests.sim.commands.site import simulate
 from tests.sim.hooks import HOOK, POLICIES, UNDO
 from tests.sim.host import STATE, VOLUME
 from tests.sim.host_scripts import ACTIONS
-from tests.unit.core.applications.objects import stored
+from tests.sim.remote import SimRemote
+from tests.unit.core.applications.objects import stored, workload
 
 FAULTS = {
     "salvage": ("orchestrator.app.salvage.bases.Bases._fetch", SnapshotJobError("Input/output error")),
@@ -411,3 +412,83 @@ async def test_an_optional_copy_does_not_give_way_after_a_failover(site):
     site.events["stop"] = lambda: site.change_now(Shop.switch_over)
     with pytest.raises(HaltedError, match="plan the rollback again"):
         await site.undo()
+
+
+@pytest.mark.parametrize("is_optional", [True, False])
+@after_restore(masters=3)
+async def test_only_an_optional_copy_gives_way_if_the_link_slows_down(site, is_optional):
+    if not is_optional:
+        await site.change(Shop.move_disk)
+    push = SimRemote.push
+
+    async def slow_push(remote, source, path, *arguments):
+        if path.endswith("/snapshot.db"):
+            await asyncio.sleep(3000)
+        return await push(remote, source, path, *arguments)
+
+    site.patch.setattr(SimRemote, "push", slow_push)
+    began_s = asyncio.get_running_loop().time()
+
+    assert_rolled_back(site, await site.undo(), is_edited=not is_optional)
+    assert (asyncio.get_running_loop().time() - began_s < 600) == is_optional
+
+
+def enable_v2(site):
+    site.etcd_settings["enables_v2"] = True
+
+
+@pytest.mark.parametrize("has_volumes", [True, False])
+@after_restore()
+async def test_no_optional_copy_drops_the_v2_store(site, has_volumes):
+    enable_v2(site)
+    if not has_volumes:
+        without_volumes(site)
+
+    completed = await site.undo()
+
+    assert_rolled_back(site, completed, is_edited=False)
+    assert "v2-store" not in [finding.name for finding in completed.plan.findings]
+    await site.undo("finish")
+
+
+@after_restore()
+async def test_finish_keeps_the_v2_store_that_a_necessary_copy_lacks(site):
+    enable_v2(site)
+    await site.change(Shop.move_disk)
+
+    completed = await site.undo()
+
+    assert_rolled_back(site, completed, is_edited=True)
+    assert "v2-store" in [finding.name for finding in completed.plan.findings]
+    kept = leftovers(site)
+    for run in (None, completed.plan.run, completed.plan.undoes):
+        with pytest.raises(RefusedError, match="--override v2-store"):
+            await site.undo("finish", run)
+    assert leftovers(site) == kept
+    await site.undo("finish", overrides=["v2-store"])
+    assert not leftovers(site)
+
+
+def use_password(shop, password):
+    kind, name, content = stored("ConfigMap", "shop/login")
+    shop.add((kind, name, content | {"data": {"password": password}}))
+    kind, name, content = workload("StatefulSet", "files")
+    content["spec"]["selector"] = {}
+    content["spec"]["template"]["spec"]["containers"][0]["envFrom"] = [{"configMapRef": {"name": "login"}}]
+    shop.add((kind, name, content))
+
+
+def test_a_copy_lists_the_workloads_that_keep_running_on_the_configuration_that_it_reverts():
+    async def story(site):
+        use_password(site.shop, "old")
+        await site.back_up()
+        await site.change(partial(use_password, password="new"))
+        restored = await site.restore()
+        assert [workload.name for workload in restored.health.unconfirmed] == ["files"]
+
+        rolled_back = await site.undo()
+
+        assert rolled_back.plan.is_edited_rollback
+        assert [workload.name for workload in rolled_back.health.unconfirmed] == ["files"]
+
+    simulate(story)

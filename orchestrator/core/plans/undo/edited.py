@@ -44,7 +44,8 @@ def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
     writes, lower_revision, *_ = plain.lost
     lost = (writes,) if copy.bump else (writes, lower_revision)
     accepted = [finding for finding in copy.findings if finding.name == Check.LEADER_CHANGED]
-    findings = (*map(_for_copy, plain.findings), *accepted)
+    v2_store = [finding for finding in copy.findings if finding.name == Check.V2_STORE]
+    findings = (*map(_for_copy, plain.findings), *accepted, *v2_store)
     if copy.bump:  # every kubelet relists, even an unlisted one
         findings = tuple(finding for finding in findings if finding.name != Check.OTHER_NODES)
     overrides = [name for name in plain.overrides if name != Check.LEADER_CHANGED]  # that one was the restore's

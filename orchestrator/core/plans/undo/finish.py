@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import count
 
 from orchestrator.core import timeouts
+from orchestrator.core.checks.v2_store import check_v2_is_kept
 from orchestrator.core.hosts.host_facts import LiveMember
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
@@ -113,6 +114,14 @@ def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[
         yield unchecked(
             Check.OTHER_CLUSTER, "", "whether etcd still serves that run's cluster", "look before you go on"
         )
+
+
+def check_copies(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[Finding]:
+    """Block if the data to delete has more than the copy with which a rollback has replaced it."""
+    deleted = {target.plan.run, *target.other_leftovers}
+    for past in runs:
+        if past.plan.is_edited_rollback and not past.stopped_in and past.plan.undoes in deleted:
+            yield from check_v2_is_kept((master.facts for master in target.masters), past.plan.run)
 
 
 def _joined_revision(plan: Plan) -> int:
