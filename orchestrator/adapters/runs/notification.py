@@ -64,7 +64,8 @@ def _send_with_apprise(address: str, report: Mapping[str, Any]) -> str:
         return "apprise does not support this address"
     kind = NotifyType.SUCCESS if report["is_complete"] else NotifyType.FAILURE
     result = report.get("result") or {}
-    if report["is_complete"] and result.get("healthy") is False:
+    needs_attention = result.get("healthy") is False or report.get("awaits_operator")
+    if report["is_complete"] and needs_attention:
         kind = NotifyType.WARNING
     # The summary quotes output from hosts. Without body_format, apprise would not escape it in HTML and Markdown.
     is_delivered = notifier.notify(

@@ -59,7 +59,7 @@ from orchestrator.core.text import (
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.evidence import Evidence
 from orchestrator.core.verification.old_pods import RESTART_OLD_PODS
-from orchestrator.errors import NextStep, OrchestratorError, suggest_command, suggest_external
+from orchestrator.errors import AwaitsOperatorError, NextStep, OrchestratorError, suggest_command, suggest_external
 
 _SHORTEST_SLEEP_S = 5
 """Sleep looks like a forward jump of the clock. Shorter jumps are not reported, because NTP makes them routinely."""
@@ -107,6 +107,10 @@ class CompletedRun(Summary, Suggesting):
             return ()
         restored = result.verified_hash.members.keys() - result.down.keys()
         return tuple(host for host in self.plan.masters if host not in restored)
+
+    @property
+    def awaits_operator(self) -> bool:
+        return isinstance(self.error, AwaitsOperatorError)
 
     @property
     def verdict(self) -> str:

@@ -33,6 +33,7 @@ from orchestrator.core.report.plan.parking import describe_parking
 from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows
 from orchestrator.core.report.runs.health import UnhealthyError, describe_webhook, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.core.report.runs.waiting import waiting_tasks
 from orchestrator.core.runs.parked_pods import planned_pods
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, printable, strip_controls, truncate_list
@@ -91,6 +92,7 @@ class RunReport(Document):
         run: The id of the run.
         planned_by: The release of the orchestrator that made the plan.
         sentence: The state of the run in one sentence.
+        awaits_operator: Whether the run is complete, but something waits for the operator: its exit code was 21.
         outage_began_s: When the outage began, in seconds since 1970. It is null if no service was stopped.
         outage_ended_s: When the outage ended. It is null while the outage continues.
         outage_s: The length of the outage, not counting ``paused_s``.
@@ -114,6 +116,7 @@ class RunReport(Document):
     written_at_utc: str
     sentence: str
     is_complete: bool
+    awaits_operator: bool = False
     outage_began_s: float | None = None
     outage_ended_s: float | None = None
     outage_s: float | None = None
@@ -152,6 +155,7 @@ def make_report(
     outage_s = end.result.outage_s if end else None
     if outage_s is None and downtime:
         outage_s = downtime.seconds(now_s)
+    awaits_operator = end is not None and end.awaits_operator
     return RunReport(
         cluster=plan.inventory.cluster,
         run=plan.run,
@@ -160,7 +164,8 @@ def make_report(
         planned_by=plan.made_by,
         written_at_utc=written_at_utc,
         sentence=_summary_sentence(plan, events, attempts, end, is_done=is_done, is_running=is_running),
-        is_complete=is_done or (end is not None and not end.error),
+        is_complete=is_done or awaits_operator or (end is not None and not end.error),
+        awaits_operator=awaits_operator,
         outage_began_s=downtime and downtime.began_s,
         outage_ended_s=downtime and downtime.ended_s,
         outage_s=outage_s,
@@ -192,6 +197,9 @@ def _summary_sentence(
     if end:
         if end.error is None or (end.health and isinstance(end.error, UnhealthyError)):  # already in the verdict
             return end.verdict
+        if end.awaits_operator:
+            tasks = "; ".join(waiting_tasks(plan, end.health))
+            return f"{end.verdict}. Do not repeat the {plan.kind}, but {tasks}"
         return f"{end.verdict}; {end.error.message}"
     if is_done:
         return "complete: every master was unlocked"

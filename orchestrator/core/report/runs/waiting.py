@@ -13,23 +13,35 @@ from orchestrator.errors import AwaitsOperatorError, NextStep, suggest_external
 
 def waiting_error(plan: Plan, health: ApplicationHealth | None) -> AwaitsOperatorError | None:
     """Return None if nothing waits. ``health`` is None if no API server could be queried."""
-    health = health or ApplicationHealth()
-    failing = tuple(workload for workload in health.not_back if workload.is_failing)
+    tasks = waiting_tasks(plan, health)
+    if not tasks:
+        return None
+    lines = [f"the data is right, so do not repeat the {plan.kind}; but you must still", *tasks]
+    lines.append(f"then `resume {plan.run}` checks again")
+    return AwaitsOperatorError("\n  ".join(lines), _first_step(plan, _only_failing(health)))
+
+
+def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
+    """Return what the operator must do, in the imperative."""
+    health = _only_failing(health)
     names_by_task = {
         "choose the primary of": [leader.subject for leader in fenced_databases(plan, health)],
         "resume or delete": [f"Job {name}" for name in awaiting_jobs(plan, health)],
         "fix": [
             *(f"webhook {webhook.name}" for webhook in health.failing_webhooks),
-            *(f"{workload.kind} {workload.namespace}/{workload.name}" for workload in failing),
+            *(f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back),
         ],
         "reboot": [f"Node {name}" for name in health.blind_nodes],
     }
-    tasks = [printable(f"{task} {join_names(names)}") for task, names in names_by_task.items() if names]
-    if not tasks:
-        return None
-    lines = [f"the data is right, so do not repeat the {plan.kind}; but you must still", *tasks]
-    lines.append(f"then `resume {plan.run}` checks again")
-    return AwaitsOperatorError("\n  ".join(lines), _first_step(plan, health.model_copy(update={"not_back": failing})))
+    return [printable(f"{task} {join_names(names)}") for task, names in names_by_task.items() if names]
+
+
+def _only_failing(health: ApplicationHealth | None) -> ApplicationHealth:
+    """Leave out the workloads that are only slow."""
+    if health is None:
+        return ApplicationHealth()
+    failing = tuple(workload for workload in health.not_back if workload.is_failing)
+    return health.model_copy(update={"not_back": failing})
 
 
 def _first_step(plan: Plan, health: ApplicationHealth) -> NextStep:

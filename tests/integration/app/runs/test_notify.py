@@ -103,6 +103,16 @@ async def test_every_address_is_notified(
     assert (received[1]["title"], received[1]["message"]) == (REPORT["title"], REPORT["sentence"])
 
 
+@pytest.mark.parametrize(
+    ("fields", "kind"),
+    [({}, "success"), ({"result": {"healthy": False}}, "warning"), ({"awaits_operator": True}, "warning")],
+)
+def test_complete_run_is_never_a_failure(webhook: tuple[str, list[Any]], fields: dict[str, Any], kind: str) -> None:
+    address, received = webhook
+    assert send_notification(f"json://{address}/", REPORT | fields) == ""
+    assert received[0]["type"] == kind
+
+
 async def test_failing_address_is_reported_without_its_password(
     webhook: tuple[str, list[Any]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

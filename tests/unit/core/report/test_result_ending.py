@@ -12,6 +12,7 @@ from orchestrator.core.model.applications import Applications, Effect, EffectKin
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import make_report
+from orchestrator.core.report.runs.waiting import waiting_error
 from tests.support import builders
 from tests.unit.core.report.sample_evidence import evidence, member
 from tests.unit.core.report.sample_run import good_result
@@ -37,6 +38,15 @@ def test_report_has_the_details(run):
     report = make_report(run.plan, (), run.plan.made_at_utc, 0, end=run)
     text = str((report.summary, report.tables))
     assert all(detail in text for detail in DETAILS)
+
+
+def test_a_run_that_waits_for_the_operator_is_complete_and_its_report_says_what_to_do(run):
+    health = ApplicationHealth(blind_nodes=("w1",))
+    run = replace(run, health=health, error=waiting_error(run.plan, health))
+    report = make_report(run.plan, (), run.plan.made_at_utc, 0, end=run)
+    assert report.is_complete
+    assert report.awaits_operator
+    assert report.sentence == f"{run.verdict}. Do not repeat the restore, but reboot Node w1"
 
 
 def test_failed_result_leaves_the_next_command_to_its_error(run):
