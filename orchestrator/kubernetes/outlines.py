@@ -181,7 +181,7 @@ _MESSAGES = {
     "Condition": "1 type string, 2 status string",
     "CronJob": "1 metadata Meta, 2 spec CronJobSpec, 3 status CronJobStatus",
     "CronJobSpec": "1 schedule string, 2 startingDeadlineSeconds int64, 4 suspend bool, 8 timeZone string",
-    "CronJobStatus": "1 active []Reference, 4 lastScheduleTime Time",
+    "CronJobStatus": "1 active []Reference, 4 lastScheduleTime Time, 5 lastSuccessfulTime Time",
     "CronJobRuns": "2 spec RunsSpec",
     "RunsSpec": "5 jobTemplate RunTemplate, 6 successfulJobsHistoryLimit int32, 7 failedJobsHistoryLimit int32",
     "RunTemplate": "2 spec RunSpec",

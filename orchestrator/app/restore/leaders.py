@@ -49,7 +49,7 @@ async def forecast_leaders(
             forecast = replace(forecast, is_live_outdated=True)
     placed = forecast.placed or snapshot
     placed.decrypt = snapshot.decrypt
-    reverts_volumes = cluster.inventory.policies.volumes not in (None, Volumes.NONE)
+    reverts_volumes = cluster.inventory.policies.volumes is not Volumes.NONE
     planned = LeaderPlanner(placed, evidence, scope, reverts_volumes).add_to(forecast)
     for error in planned.errors:  # they include those of the rest of the forecast
         log_failure(error)

@@ -9,7 +9,7 @@ from orchestrator.app.runs.later_writes import push_run_file, restored_member, w
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.core.applications.jobs import cron_job_of
-from orchestrator.core.applications.later_work import LaterWork, changed_work, later_job_writes, later_volumes
+from orchestrator.core.applications.later_work import LaterWork, changed_work, later_jobs, later_volumes
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.applications.writes import new_values, written_kind
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -90,11 +90,12 @@ async def _write(
         writes += volumes.writes
     else:
         gaps.append(f"these newer PVs could not be kept: {join_names([write.name for write in volumes.writes])}")
-    job_writes = later_job_writes(plan, restored, changes, cluster.clock.time()) if changes else []
-    if await write_values(cluster, plan, attempt, member, new_values(job_writes, restored, None)):
-        writes += job_writes
+    jobs = later_jobs(plan, restored, changes, cluster.clock.time()) if changes else LaterWork()
+    gaps += jobs.gaps
+    if await write_values(cluster, plan, attempt, member, new_values(jobs.writes, restored, None)):
+        writes += jobs.writes
     else:
-        subjects = [f"{written_kind(one)} {one.name}" for one in job_writes if one.kind is not WriteKind.REMOVE_POD]
+        subjects = [f"{written_kind(one)} {one.name}" for one in jobs.writes if one.kind is not WriteKind.REMOVE_POD]
         gaps.append(f"{join_names(subjects)} may repeat work from after the plan: the controllers had already started")
     return LaterWork(writes=tuple(writes), gaps=tuple(gaps))
 

@@ -13,9 +13,12 @@ from orchestrator.core.applications.forecast_input import RECREATED, ForecastInp
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import format_utc
-from orchestrator.kubernetes.outlines import Outline, has_finished, is_terminating
+from orchestrator.kubernetes.outlines import Outline, is_terminating, true_conditions
 
 RENEWS_SECRETS = "on purpose: its ServiceAccount may write Secrets, and those are reverted"
+_MISSES_RENEWAL = (
+    "may have renewed Secrets that are reverted, but its `startingDeadlineSeconds` has passed; start a run yourself"
+)
 
 
 class _Run(NamedTuple):
@@ -39,6 +42,8 @@ def cron_job_harms(forecast_input: ForecastInput, secret_writers: Collection[str
                 run = _forgotten_run(forecast_input, traces, name, cron_job)
                 if run and _would_repeat(cron_job, run.at_s, forecast_input.now_s):
                     yield _repetition_harm(forecast_input, name, run, writes_secrets=name in secret_writers)
+                elif run and name in secret_writers and not _will_catch_up(cron_job, forecast_input.now_s):
+                    yield Harm(EffectKind.OLDER_CONFIGURATION, f"CronJob {name}", _MISSES_RENEWAL)
     for name in forecast_input.created("CronJob"):
         yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 
@@ -63,18 +68,18 @@ def _repetition_harm(forecast_input: ForecastInput, name: str, run: _Run, *, wri
     what = f"will repeat its run of {time}" if run.is_certain else f"may repeat the run that was due at {time}"
     if writes_secrets:
         return Harm(EffectKind.RUNS_AGAIN, f"CronJob {name}", f"{what}, {RENEWS_SECRETS}")
-    is_done = _has_ended(forecast_input, name, forecast_input.live_object("CronJob", name), run.at_s)
+    is_done = _has_succeeded(forecast_input, name, run.at_s)
     write = ProtectiveWrite(kind=WriteKind.SKIP_RUNS, name=name, argument=time, is_done=is_done)
     return Harm(EffectKind.RUNS_AGAIN, f"CronJob {name}", what, (write,))
 
 
-def _has_ended(forecast_input: ForecastInput, name: str, live_object: Outline | None, run_s: int) -> bool:
-    job_name = f"{name}-{run_s // 60}"
-    if job := forecast_input.live_object("Job", job_name):
-        return has_finished(job)
-    has_started = live_object is not None and live_object.status.lastScheduleTime.seconds >= run_s
-    # A history limit or a TTL deletes a finished Job.
-    return has_started and forecast_input.is_deleted("Job", job_name)
+def _has_succeeded(forecast_input: ForecastInput, name: str, run_s: int) -> bool:
+    """Return False for a run that may have failed in the disaster, so that the result offers to start it."""
+    if job := forecast_input.live_object("Job", f"{name}-{run_s // 60}"):
+        return "Complete" in true_conditions(job)
+    # A history limit or a TTL has deleted the Job.
+    cron_job = forecast_input.live_object("CronJob", name)
+    return cron_job is not None and cron_job.status.lastSuccessfulTime.seconds >= run_s
 
 
 def _forgotten_run(forecast_input: ForecastInput, traces: JobTraces, name: str, cron_job: Outline) -> _Run | None:
@@ -105,10 +110,21 @@ def _may_have_run_unseen(forecast_input: ForecastInput, traces: JobTraces, name:
 def _would_repeat(cron_job: Outline, run_s: int, now_s: float) -> bool:
     """Apply the controller's rule: it catches up only on the latest missed run, and only within the deadline."""
     spec = cron_job.spec
-    if spec.HasField("startingDeadlineSeconds") and now_s - run_s > spec.startingDeadlineSeconds:
+    if _is_too_late(cron_job, run_s, now_s):
         return False
     fits_schedule = _latest_slot(cron_job, run_s) == run_s  # it does not if the controller has another time zone
     return not (fits_schedule and latest_slot(spec.schedule, spec.timeZone, run_s, now_s))
+
+
+def _will_catch_up(cron_job: Outline, now_s: float) -> bool:
+    """Return whether the controller starts any run as soon as it sees the restored CronJob."""
+    due_s = _latest_slot(cron_job, now_s)
+    return due_s is not None and not _is_too_late(cron_job, due_s, now_s)
+
+
+def _is_too_late(cron_job: Outline, run_s: int, now_s: float) -> bool:
+    spec = cron_job.spec
+    return bool(spec.HasField("startingDeadlineSeconds") and now_s - run_s > spec.startingDeadlineSeconds)
 
 
 def last_run_s(cron_job: Outline) -> int:

@@ -26,6 +26,7 @@ class ForecastInput:
         live: The live objects, or None if no member has them. Newer pods may be missing: the hosts report those.
         live_note: Why ``live`` is None, or why it may lack the last writes.
         pods_by_node: The pods of each host that has responded.
+        unstarted_pods: The UIDs of the pods on those hosts for which no container was ever created.
         snapshot_s: When the snapshot was taken, or 0 if that is unknown.
         workers: The Nodes of the inventory's workers.
         masters: The Nodes of its control plane hosts, even of the lost ones.
@@ -54,6 +55,7 @@ class ForecastInput:
     live_note: str = ""
     unread_changed_pods: int = 0
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
+    unstarted_pods: Collection[str] = ()
     disks_by_node: Mapping[str, Sequence[DiskUse]] = field(default_factory=dict)
     snapshot_s: float = 0
     workers: Collection[str] = ()

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from itertools import chain
+from collections import defaultdict
 
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.hosts.pods import HostPod
 from orchestrator.kubernetes.outlines import Outline
 
 _SCHEDULED_POD = re.compile(r"(.+)-([0-9]{8})(-[0-9]+)?-[a-z0-9]{5}")
@@ -21,15 +22,24 @@ class JobTraces:
     def __init__(self, forecast_input: ForecastInput) -> None:
         self._snapshot = forecast_input.snapshot
         self._has_all_hosts = bool(forecast_input.pods_by_node) and not forecast_input.silent_nodes
-        self._jobs: set[str] = set()
+        self._pods_by_job: dict[str, list[tuple[str, HostPod]]] = defaultdict(list)
         self.last_run_s: dict[str, int] = {}
-        for pod in chain.from_iterable(forecast_input.pods_by_node.values()):
-            if match := _JOB_POD.fullmatch(pod.name):  # the number may be an index, or the end of the Job's name
-                self._jobs.update(f"{pod.namespace}/{name}" for name in match.groups())
-            match = _SCHEDULED_POD.fullmatch(pod.name)
-            if match and 60 * int(match[2]) <= forecast_input.now_s:
-                name = f"{pod.namespace}/{match[1]}"
-                self.last_run_s[name] = max(self.last_run_s.get(name, 0), 60 * int(match[2]))
+        for node, pods in forecast_input.pods_by_node.items():
+            for pod in pods:
+                if pod.uid not in forecast_input.unstarted_pods:
+                    self._add_started_pod(node, pod)
+                self._add_run(pod, forecast_input.now_s)
+
+    def _add_started_pod(self, node: str, pod: HostPod) -> None:
+        if match := _JOB_POD.fullmatch(pod.name):
+            for job in set(match.groups()):  # the number may be an index, or the end of the Job's name
+                self._pods_by_job[f"{pod.namespace}/{job}"].append((node, pod))
+
+    def _add_run(self, pod: HostPod, now_s: float) -> None:
+        match = _SCHEDULED_POD.fullmatch(pod.name)
+        if match and 60 * int(match[2]) <= now_s:
+            name = f"{pod.namespace}/{match[1]}"
+            self.last_run_s[name] = max(self.last_run_s.get(name, 0), 60 * int(match[2]))
 
     def shows_every_run(self, name: str) -> bool:
         """Return whether a CronJob's last run would have left a pod on a host that has responded."""
@@ -39,9 +49,13 @@ class JobTraces:
         limits = ("successfulJobsHistoryLimit", "failedJobsHistoryLimit")
         return not any(cron_job.spec.HasField(limit) and getattr(cron_job.spec, limit) == 0 for limit in limits)
 
+    def ended_pods(self, name: str) -> list[tuple[str, HostPod]]:
+        """Return the pods that have run and whose names fit a Job, each with its Node."""
+        return [(node, pod) for node, pod in self._pods_by_job.get(name, ()) if not pod.containers]
+
     def has_not_started(self, name: str, job: Outline, cron_job: str | None) -> bool:
         """Return whether the hosts prove that no pod of a Job has started."""
-        if name in self._jobs or not self._would_show(name, job.spec):
+        if name in self._pods_by_job or not self._would_show(name, job.spec):
             return False
         if cron_job is None:
             return True

@@ -30,7 +30,7 @@ from orchestrator.core.applications.cron_jobs import RENEWS_SECRETS
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SuspensionCause, WriteKind
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outlines import (
     Outline,
@@ -99,7 +99,7 @@ class _UnfinishedJob:
         self.job = job
         self.group = groups.by_workload[Workload("Job", name)]
         self.pods = {pod: forecast_input.snapshot.get("Pod", pod) for pod in sorted(self.group.stored)}
-        self.running = groups.running
+        self.groups = groups
         self.gone = set(self.group.gone)
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
@@ -115,7 +115,7 @@ class _UnfinishedJob:
         if self.live_object and has_finished(self.live_object):
             return
         if self._was_suspended():
-            yield self._harm("will run again, although it is currently suspended", self._hold(is_wanted=True))
+            yield self._harm("will run again, although it is currently suspended", self._hold(self._live_suspension()))
         if any(map(self._is_signalled, self.pods)):
             what = "will be interrupted by the restore, and may then be marked Complete without having finished"
             yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
@@ -135,22 +135,24 @@ class _UnfinishedJob:
         if self.is_gone and self._was_restored():
             return self._harm("will run again, although it has finished or was deleted", self._end_deleted())
         if live_object and "Failed" in true_conditions(live_object):
-            return self._harm("will run again, although it has failed", self._hold())
+            return self._harm("will run again, although it has failed", self._hold(SuspensionCause.FAILED))
         if live_object and has_finished(live_object):
             return self._completed_harm(live_object)
         if live_object and live_object.status.succeeded > self.job.status.succeeded:
             if self._can_keep_indexes(live_object) and not self.forecast_input.restores_volumes:
                 return self._harm(_REPEATS, self._keep_indexes(live_object))
             # A count cannot be copied: nothing says which of the snapshot's pods it includes.
-            return self._harm(_REPEATS, self._hold(is_wanted=self._was_suspended()), remains=True)
+            cause = self._live_suspension() if self._was_suspended() else SuspensionCause.PROGRESSED
+            return self._harm(_REPEATS, self._hold(cause), remains=True)
         if not (self.is_gone or self._was_suspended()) and self._may_have_finished():
-            return self._harm("may run again, because it had not finished in the snapshot", self._hold())
+            what = "may run again, because it had not finished in the snapshot"
+            return self._harm(what, self._hold(SuspensionCause.UNKNOWN))
         return None
 
     def _completed_harm(self, live_object: Outline) -> Harm:
         what = "will run again, although it has finished"
         if self.forecast_input.restores_volumes:
-            return self._harm(what, self._hold())
+            return self._harm(what, self._hold(SuspensionCause.VOLUMES_REVERTED))
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
@@ -170,15 +172,59 @@ class _UnfinishedJob:
         """Return whether someone has suspended the Job. A rollback takes back a suspension from its restore."""
         return bool(self.live_object and self.live_object.spec.suspend) and self._has_had_time_to_run()
 
+    def _live_suspension(self) -> SuspensionCause:
+        """Return why the live Job is suspended. If a restore is repeated, the first one may have done that."""
+        if self.forecast_input.may_be_restored and not self.forecast_input.rolled_back:
+            return SuspensionCause.UNKNOWN
+        return SuspensionCause.SUSPENDED
+
     def _may_have_finished(self) -> bool:
+        """Decide for a Job that no live object shows as finished. Those may lag, or be missing.
+
+        the live object   the hosts show                            may have finished
+        is current        anything                                  no
+        may lag           a newer pod that runs                     no
+        may lag           an end that the object does not record    yes
+        may lag           anything else                             no; kubelet reports the snapshot's pods
+        is missing        that a pod of the snapshot has ended      yes
+        is missing        a pod of the snapshot that runs or waits  no
+        is missing        that no pod has ever started              no
+        is missing        anything else                             yes
+        """
         if not self._has_had_time_to_run() or (self.live_object and self.forecast_input.has_current_objects):
             return False
         if self.forecast_input.rolled_back:  # the restore has terminated these pods, so only its own ones count
             return not (self.live_object or self.group.kept or self.group.newer)
-        if self.group.gone:
+        waiting = set(filter(self._is_waiting, self.pods))
+        has_lost_pod = bool(self.gone - waiting)
+        if self.live_object:
+            if self.group.newer:
+                return False
+            return has_lost_pod or self._has_unrecorded_end(self.live_object)
+        if has_lost_pod:
             return True
-        is_seen_unfinished = self.live_object is not None or bool(self.group.kept)
-        return not (is_seen_unfinished or self.traces.has_not_started(self.name, self.job, self.cron_job))
+        return not (self.group.kept or waiting or self.traces.has_not_started(self.name, self.job, self.cron_job))
+
+    def _is_waiting(self, name: str) -> bool:
+        """Return whether a pod of the snapshot has still not started, as with a wrong image or a missing Secret."""
+        pod = self.pods[name]
+        if pod is None or pod.status.phase != "Pending":
+            return False
+        if pod.metadata.uid in self.forecast_input.unstarted_pods:
+            return True
+        # etcd may have stopped before kubelet saw the pod.
+        live_pod = self.forecast_input.live_object("Pod", name)
+        return live_pod is not None and live_pod.metadata.uid == pod.metadata.uid and live_pod.status.phase == "Pending"
+
+    def _has_unrecorded_end(self, live_object: Outline) -> bool:
+        """Return whether a pod has ended in the outage, and kubelet cannot report that to the restored data."""
+        ended = []
+        for node, pod in self.traces.ended_pods(self.name):
+            is_restored = pod.uid in self.groups.known_by_node.get(node, ())
+            if not is_restored and self.groups.workload_of_host_pod(pod) == Workload("Job", self.name):
+                ended.append(pod)
+        recorded_failures: int = live_object.status.failed - self.job.status.failed
+        return len(ended) > max(recorded_failures, 0)
 
     def _can_keep_indexes(self, live_object: Outline) -> bool:
         return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions
@@ -195,15 +241,17 @@ class _UnfinishedJob:
         forecast_input = self.forecast_input
         has_cron_job = self._is_cron_job_restored() and not forecast_input.is_deleted("CronJob", self.cron_job or "")
         if not has_cron_job or forecast_input.may_be_restored or forecast_input.rolled_back or self._may_be_working():
-            return self._hold()
+            return self._hold(SuspensionCause.DELETED)
         return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
 
-    def _hold(self, *, is_wanted: bool = False) -> list[ProtectiveWrite]:
-        """Suspend the Job. That ``is_wanted`` if someone has suspended the live one."""
+    def _hold(self, cause: SuspensionCause) -> list[ProtectiveWrite]:
         if self._may_be_working():
             return []
-        awaits_operator = self.cron_job is None and not is_wanted  # a CronJob's next run does the work
-        suspension = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=self.name, awaits_operator=awaits_operator)
+        # A CronJob's next run does the work, and whoever has suspended the live Job wants it so.
+        awaits_operator = self.cron_job is None and cause is not SuspensionCause.SUSPENDED
+        suspension = ProtectiveWrite(
+            kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator
+        )
         writes = [suspension, *self._removals(self.pods)]
         if self.cron_job and self._is_cron_job_restored():  # with `Forbid`, it would wait for the suspended Job
             uid = self.job.metadata.uid
@@ -216,7 +264,7 @@ class _UnfinishedJob:
     def _removals(self, names: Iterable[str]) -> Iterator[ProtectiveWrite]:
         for name in names:
             pod = self.pods[name]
-            if pod and pod.metadata.uid not in self.running:
+            if pod and pod.metadata.uid not in self.groups.running:
                 yield ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name)
 
     def _may_be_working(self) -> bool:
@@ -226,7 +274,7 @@ class _UnfinishedJob:
 
     def _may_run(self, name: str) -> bool:
         pod = self.pods[name]
-        if pod is None or pod.metadata.uid in self.running:
+        if pod is None or pod.metadata.uid in self.groups.running:
             return True
         node = pod.spec.nodeName
         if not node or node in self.forecast_input.pods_by_node or self.forecast_input.may_be_gone(node):

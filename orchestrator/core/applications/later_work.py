@@ -17,13 +17,14 @@ from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
 from orchestrator.core.applications.writes import edits_encrypted_value
 from orchestrator.core.inventory.declared import Volumes
-from orchestrator.core.model.applications import ProtectiveWrite, RestoredObjects
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import join_names
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline
 
 
 class LaterWork(Frozen):
@@ -64,23 +65,18 @@ def changed_work(
     return changes
 
 
-def later_job_writes(
+def later_jobs(
     plan: Plan, restored: OutlineStore, changes: Mapping[tuple[str, str], bytes | None], now_s: float
-) -> list[ProtectiveWrite]:
+) -> LaterWork:
     """``restored`` has the changed objects, the Jobs' pods, and the Jobs' CronJobs."""
     assert plan.applications is not None
     assert plan.applications.restored is not None
-    values = {restored.etcd_key(*place): value for place, value in changes.items()}
-    pods = PodGroups(ForecastInput(restored, now_s)).by_workload
-    for (kind, name), value in changes.items():
-        if value is None:  # the garbage collector has deleted its pods
-            values |= {restored.etcd_key("Pod", pod): None for pod in pods[Workload(kind, name)].stored}
-    is_after_restore = plan.placement is not None and plan.placement.is_after_restore
+    is_after_restore = plan.is_undo or (plan.placement is not None and plan.placement.is_after_restore)
     forecast_input = ForecastInput(
         restored,
         now_s,
-        restored.with_changes(values),
-        restores_volumes=plan.inventory.policies.volumes not in (None, Volumes.NONE),
+        _presumed_live_objects(restored, changes, now_s),
+        restores_volumes=plan.inventory.policies.volumes is not Volumes.NONE,
         may_be_restored=is_after_restore,
     )
     writers = plan.applications.restored.secret_writers
@@ -89,8 +85,38 @@ def later_job_writes(
         # A Job that the earlier restore's snapshot lacked was already missing when the plan examined it.
         missing = {f"Job {name}" for (_, name), value in changes.items() if value is None}
         harms = [harm for harm in harms if harm.subject not in missing]
-    writable = [harm for harm in harms if not edits_encrypted_value(harm.writes, restored, None)]
-    return [write for harm in writable for write in harm.writes]
+    planned = {effect.subject for effect in plan.applications.effects if effect.kind is EffectKind.RUNS_AGAIN}
+    writes: list[ProtectiveWrite] = []
+    gaps = []
+    for harm in harms:
+        if harm.writes and not edits_encrypted_value(harm.writes, restored, None):
+            writes += harm.writes
+        elif harm.kind is EffectKind.RUNS_AGAIN and harm.subject not in planned:
+            gaps.append(f"{harm.subject} (changed after the plan): {harm.what}")
+    return LaterWork(writes=tuple(dict.fromkeys(writes)), gaps=tuple(gaps))
+
+
+def _presumed_live_objects(
+    restored: OutlineStore, changes: Mapping[tuple[str, str], bytes | None], now_s: float
+) -> OutlineStore:
+    """Add the pods and Nodes, which the records lack. An active Job may still be working in its restored pods."""
+    live = restored.with_changes({restored.etcd_key(*place): value for place, value in changes.items()})
+    for _, pod in restored.items("Pod"):
+        live.put("Node", pod.spec.nodeName, b"{}")
+    groups = PodGroups(ForecastInput(restored, now_s)).by_workload
+    ended_pods = []
+    for name, job in restored.items("Job"):
+        pods = groups[Workload("Job", name)].stored
+        if _have_pods_ended(job, live.get("Job", name), len(pods)):
+            ended_pods += pods
+    return live.with_changes({live.etcd_key("Pod", name): None for name in ended_pods})
+
+
+def _have_pods_ended(job: Outline, live_job: Outline | None, pod_count: int) -> bool:
+    if live_job is None or live_job.metadata.uid != job.metadata.uid or live_job.spec.suspend:
+        return True
+    # Of several parallel pods, a slow one may outlast any number of successes.
+    return pod_count == 1 and live_job.status.succeeded > job.status.succeeded
 
 
 def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) -> LaterWork:

@@ -21,6 +21,7 @@ _RUNNING = re.compile(
 )
 _ENDED = re.compile(r"^([a-z0-9-]+)_([a-z0-9.-]+)_([0-9a-f-]{36})$", re.MULTILINE)
 _ADDRESS = re.compile(r"^([0-9a-f-]{36}) ([0-9.]{7,15}|[0-9a-f]{32})$", re.MULTILINE)
+_UID = re.compile(r"^[0-9a-f-]{36}$", re.MULTILINE)
 _CONTAINER_ID = re.compile(r"^[0-9a-f]{64}$", re.MULTILINE)
 _PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
 _LONGEST_GENERATED_NAME = 63
@@ -149,16 +150,23 @@ class PodParser:
 
 @dataclass(slots=True)
 class HostWorkloads:
-    """The pods and the disks of each host that has responded."""
+    """The pods and the disks of each host that has responded.
+
+    Attributes:
+        unstarted: The UIDs of the pods that kubelet has accepted, but for which it has never created a container.
+    """
 
     pods: dict[str, tuple[HostPod, ...]] = field(default_factory=dict)
+    unstarted: set[str] = field(default_factory=set)
     disks: dict[str, list[DiskUse]] = field(default_factory=dict)
     _parser: PodParser = field(default_factory=PodParser)
 
     def add(self, host: str, text: str) -> None:
         if (pods := self._parser.parse(text)) is not None:
             self.pods[host] = pods
-        if (disks := parse_disk_uses(parse_facts(text[:_MAX_ANSWER_CHARACTERS]))) is not None:
+        facts = parse_facts(text[:_MAX_ANSWER_CHARACTERS])
+        self.unstarted.update(_UID.findall(facts.get("unstarted", "")))
+        if (disks := parse_disk_uses(facts)) is not None:
             self.disks[host] = disks
 
 

@@ -244,6 +244,17 @@ class WriteKind(StrEnum):
     MOVE_ENDPOINTS = "move-endpoints"
 
 
+class SuspensionCause(StrEnum):
+    """What has happened to a Job since the snapshot, so that the run suspends it."""
+
+    FAILED = "failed"
+    DELETED = "deleted"
+    PROGRESSED = "progressed"
+    VOLUMES_REVERTED = "volumes-reverted"
+    SUSPENDED = "suspended"
+    UNKNOWN = "unknown"
+
+
 class ProtectiveWrite(Frozen):
     """One edit of the restored data. Objects may contain secrets, so this only describes how to derive the value.
 
@@ -255,8 +266,9 @@ class ProtectiveWrite(Frozen):
             a new attachment as JSON, or the volume to add to or remove from a Node's status.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a PV would have without this write.
-        is_done: Whether the skipped run of a CronJob is known to have finished.
+        is_done: Whether the skipped run of a CronJob is known to have succeeded.
         outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
+        cause: Why a Job is suspended. Null for other writes, and before format 17.
         awaits_operator: Whether a Job stays suspended only because the run cannot tell if its work is done.
     """
 
@@ -267,6 +279,7 @@ class ProtectiveWrite(Frozen):
     old_policy: str = ""
     is_done: bool = False
     outline: str = ""
+    cause: SuspensionCause | None = None
     awaits_operator: bool = False
 
 

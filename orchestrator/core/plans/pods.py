@@ -246,7 +246,7 @@ def _running_uids(pods: Iterable[HostPod]) -> list[str]:
 
 
 def _has_writers_to_stop(inventory: Inventory, pod_listing: PodListing, worker: Host) -> bool:
-    if inventory.policies.volumes in (None, Volumes.NONE):
+    if inventory.policies.volumes is Volumes.NONE:
         return False
     if worker.name not in pod_listing.by_host:
         return True
@@ -324,7 +324,7 @@ def _touched_workers(inventory: Inventory) -> Sequence[Host]:
 
 
 def _stops_for_volumes(inventory: Inventory) -> bool:
-    return inventory.policies.pods.stop_for_volumes and inventory.policies.volumes not in (None, Volumes.NONE)
+    return inventory.policies.pods.stop_for_volumes and inventory.policies.volumes is not Volumes.NONE
 
 
 def _names(pods: Iterable[HostPod]) -> list[str]:

@@ -20,9 +20,18 @@ pod_addresses() (
         close(ipv4); close(ipv6)
     }' | grep -vE ' (127\.|169\.254\.|0000|fe80)' | sort -u
 )
+# unstarted_pods: prints the UID of each pod for which kubelet has not created any container yet. kubelet makes the
+# directory `containers` for a container's termination message, and keeps it as long as the pod's object exists.
+unstarted_pods() (
+    find_pod_directory
+    for directory in "$pod_directory"/*-*; do
+        if [ -d "$directory/volumes" ] && [ ! -e "$directory/containers" ]; then echo "${directory##*/}"; fi
+    done
+)
 running=$(running_pods)
 disk_facts
 fact pod_addresses pod_addresses
+fact unstarted unstarted_pods
 fact running describe_pods $running
 begin_fact ended
 for directory in /var/log/pods/*_*_*-*; do # NAMESPACE_NAME_UID

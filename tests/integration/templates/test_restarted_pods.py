@@ -8,7 +8,7 @@ import os
 import pytest
 
 from orchestrator.core.hosts.disks import DiskUse, parse_disk_uses
-from orchestrator.core.hosts.pods import HostPod, PodParser, parse_container_ids
+from orchestrator.core.hosts.pods import HostPod, HostWorkloads, PodParser, parse_container_ids
 from orchestrator.core.hosts.postgres import PostgresServer, parse_servers
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.verification.old_pods import ContainerAges, read_ages
@@ -139,6 +139,15 @@ def test_host_describes_its_pods_without_their_environment(pods: Pods) -> None:
         HostPod(UID.format(3), "pay", "job-x"),
     )
     assert PodParser().parse(text[:-50]) is None
+
+
+def test_host_reports_the_pods_that_never_had_a_container(pods: Pods) -> None:
+    add_volume(pods, 1, "secret/missing")
+    add_volume(pods, 2, "secret/token")
+    (pods.host.root / "var/lib/kubelet/pods" / UID.format(2) / "containers/job").mkdir(parents=True)
+    workloads = HostWorkloads()
+    workloads.add("worker-1", pods.host.look("observe/host_pods.sh").stdout)
+    assert workloads.unstarted == {UID.format(1)}
 
 
 def test_host_reports_the_disks_that_it_had_before_a_reboot(pods: Pods) -> None:

@@ -9,13 +9,14 @@ from collections.abc import Collection, Sequence
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
-from orchestrator.core.health.waiting import unreleased_leaders, unreleased_writes
+from orchestrator.core.health.waiting import awaiting_jobs, unreleased_leaders, unreleased_writes
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
     EffectKind,
     ProtectiveWrite,
+    SuspensionCause,
     WriteKind,
     describe_subject,
 )
@@ -26,7 +27,7 @@ from orchestrator.core.report.plan.disks import describe_correction, disk_advice
 from orchestrator.core.report.plan.placement import placement_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.runs.timeline import to_unix_time
-from orchestrator.core.text import pluralize, printable, shell_line
+from orchestrator.core.text import join_names, pluralize, printable, shell_line
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 
@@ -70,6 +71,15 @@ _WRITES = {
     WriteKind.PARK_POD: "pod {name} will be parked (kept Pending)",
     WriteKind.KEEP_NODE: "Node {name} will be kept, with its labels, taints and pod CIDR",
 }
+_SUSPENSIONS = {
+    SuspensionCause.FAILED: "it has failed since the snapshot",
+    SuspensionCause.DELETED: "it was deleted after the snapshot, perhaps when it had finished",
+    SuspensionCause.PROGRESSED: "it has done a part of its work since the snapshot",
+    SuspensionCause.VOLUMES_REVERTED: "it has completed since the snapshot, but its volumes may be reverted",
+    SuspensionCause.SUSPENDED: "someone has suspended it since the snapshot",
+    SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
+}
+"""The restore removes the evidence, and the operator needs it to choose between resuming and deleting the Job."""
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
@@ -100,6 +110,8 @@ def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
     lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
     lines += [("" if number else "placement", text) for number, text in enumerate(placement_lines(plan))]
     protection = _gap_lines(plan)
+    if jobs := awaiting_jobs(plan, None):
+        protection.insert(0, f"will suspend these Jobs, which you must then resume or delete: {join_names(jobs)}")
     if count := len(write_lines(plan)):
         protection.insert(0, f"will make {pluralize(count, 'change')}, listed above")
     lines += [("" if number else "protection", text) for number, text in enumerate(protection)]
@@ -171,6 +183,8 @@ def _describe_write(write: ProtectiveWrite) -> str:
     if write.kind is WriteKind.KEEP_INDEXES:
         count = json.loads(write.argument)["succeeded"]
         return f"Job {write.name} will keep its completed indexes ({count:,} in total)"
+    if write.cause:
+        return f"Job {write.name} will be suspended, because {_SUSPENSIONS[write.cause]}"
     kind = display_kind(written_kind(write))
     return _WRITES[write.kind].format(kind=kind, name=write.name, argument=write.argument)
 
@@ -210,7 +224,9 @@ def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[
     releases = list(leader_commands(unreleased_leaders(plan, health), health.reset_delays if health else ()))
     releases += disk_advice(plan.applications or Applications(), health)
     if plan.restores_snapshot:
-        releases += filter(None, map(_release, unreleased_writes(plan, health)))
+        # The screen has room for only a few, and a cluster may have dozens of skipped runs.
+        writes = sorted(unreleased_writes(plan, health), key=lambda write: not write.awaits_operator)
+        releases += filter(None, map(_release, writes))
         releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
 
@@ -220,6 +236,8 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     kubectl = ["kubectl", "-n", namespace]
     if write.kind is WriteKind.SUSPEND_JOB:
         state = f"Job {write.name} is suspended"
+        if write.cause:
+            state += f", because {_SUSPENSIONS[write.cause]}"
         if write.argument:
             state += f", and blocks CronJob {write.argument} if its concurrencyPolicy is `Forbid`"
         command = [*kubectl, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
@@ -232,7 +250,7 @@ def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     if write.kind is WriteKind.SKIP_RUNS and not write.is_done:
         job = f"{name}-{int(to_unix_time(write.argument))}"
         sentence = (
-            f"CronJob {write.name} will not repeat its run of {write.argument}. If that run did not finish, start it:"
+            f"CronJob {write.name} will not repeat its run of {write.argument}. If that run did not succeed, start it:"
         )
         return sentence, shell_line([*kubectl, "create", "job", f"--from=cronjob/{name}", job])
     return _release_volume(write)

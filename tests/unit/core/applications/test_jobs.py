@@ -4,9 +4,12 @@ from itertools import product
 
 import pytest
 
+from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
+from orchestrator.core.applications.later_work import later_jobs
 from orchestrator.core.model.applications import Protection, RestoredObjects
-from orchestrator.core.report.plan.applications import check_lines, release_lines
+from orchestrator.core.model.plan import PlanKind
+from orchestrator.core.report.plan.applications import application_lines, check_lines, release_lines
 from tests.support import builders
 from tests.unit.core.applications.objects import (
     NOW_S,
@@ -16,6 +19,7 @@ from tests.unit.core.applications.objects import (
     protect,
     protected,
     running,
+    store,
     stored,
 )
 
@@ -99,7 +103,9 @@ def test_a_run_that_is_held_back_does_not_block_its_cron_job():
 def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
     older = cron_job({"lastScheduleTime": "2030-01-01T02:00:00Z"})
 
-    forecast, restored = protect(forecast_input([older], [cron_job(suspend=True)]))
+    current = cron_job(ACTIVE | {"lastSuccessfulTime": "2030-01-02T02:01:00Z"}, suspend=True)
+
+    forecast, restored = protect(forecast_input([older], [current]))
 
     written = json.loads(restored.value("CronJob", "shop/night"))
     assert written["spec"]["suspend"]
@@ -180,11 +186,12 @@ def suspended_job():
     return stored("Job", "shop/pay", {"suspend": True})
 
 
-def test_a_job_that_someone_has_suspended_stays_so_and_waits_for_nobody():
-    (write,) = protect(forecast_input([job()], [suspended_job()], []))[0].writes
+@pytest.mark.parametrize("may_be_restored", [False, True])
+def test_a_suspended_job_stays_so_and_waits_only_if_an_earlier_restore_may_have_suspended_it(may_be_restored):
+    (write,) = protect(forecast_input([job()], [suspended_job()], [], may_be_restored=may_be_restored))[0].writes
 
     assert write.kind == "suspend-job"
-    assert not write.awaits_operator
+    assert write.awaits_operator is may_be_restored
 
 
 RAN = RestoredObjects(jobs=("shop/pay",), cron_jobs={"shop/night": 0})
@@ -250,6 +257,100 @@ def test_without_live_objects_the_hosts_show_whether_work_has_begun(snapshot, po
     assert kinds(forecast_input(snapshot, None, pods)) == expected
 
 
+def pending_pod(node="w1"):
+    kind, name, content = shard(0, node=node)
+    return kind, name, content | {"status": {"phase": "Pending"}}
+
+
+LAGGING = {"live_note": "master-1 has no quorum"}
+UNSTARTED = {"unstarted_pods": ["shop/pay-0-bbbbb"]}
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "live", "pods", "fields", "is_suspended"),
+    [
+        pytest.param([pending_pod()], None, [ended("pay-0-bbbbb")], UNSTARTED, False, id="wrong image"),
+        pytest.param([pending_pod()], None, [], UNSTARTED, False, id="missing Secret"),
+        pytest.param([pending_pod()], None, [ended("pay-0-bbbbb")], {}, True, id="has run since"),
+        pytest.param([pending_pod()], None, [], {}, True, id="was deleted since"),
+        pytest.param([shard(0)], None, [], UNSTARTED, True, id="recreated by an earlier restore"),
+        pytest.param([pending_pod()], [job(), pending_pod()], [], LAGGING, False, id="kubelet never saw it"),
+        pytest.param([shard(0)], [job(), shard(0)], [ended("pay-0-bbbbb")], LAGGING, False, id="kubelet reports it"),
+        pytest.param([shard(0)], [job(), shard(0)], [], LAGGING, True, id="the member has missed its end"),
+        pytest.param([shard(0)], [job()], [running("pay-0-ccccc")], LAGGING, False, id="its successor runs"),
+        pytest.param([], [job()], [ended("pay-bbbbb")], LAGGING, True, id="a newer pod has ended in the outage"),
+        pytest.param([pending_pod("")], [job(), pending_pod("")], [ended("pay-0-bbbbb")], LAGGING, True, id="unbound"),
+        pytest.param([], [job({"failed": 1})], [ended("pay-bbbbb")], LAGGING, False, id="it waits for a retry"),
+    ],
+)
+def test_without_current_objects_only_a_job_that_may_have_finished_is_suspended(
+    snapshot, live, pods, fields, is_suspended
+):
+    assert ("suspend-job" in kinds(forecast_input([job(), *snapshot], live, pods, **fields))) is is_suspended
+
+
+@pytest.mark.parametrize(
+    ("run", "last_success", "is_listed"),
+    [
+        (COMPLETE, None, False),
+        (FAILED, None, True),
+        ({}, None, True),
+        (None, "2030-01-02T02:01:00Z", False),
+        (None, "2030-01-01T02:01:00Z", True),
+    ],
+)
+def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_success, is_listed):
+    live = [cron_job(ACTIVE | {"lastSuccessfulTime": last_success})]
+    if run is not None:
+        live.append(stored("Job", f"shop/{LAST_RUN.removesuffix('-bbbbb')}", {}, run))
+
+    forecast, _ = protect(forecast_input([cron_job(DUE)], live))
+
+    assert [write.kind for write in forecast.writes] == ["skip-runs"]
+    assert bool(release_lines(plan_of(forecast))) is is_listed
+
+
+def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
+    plan = plan_of(protect(forecast_input([cron_job(DUE), job()], [cron_job(), job(FAILED)]))[0])
+
+    (sentence, _), _ = release_lines(plan)
+
+    assert sentence.startswith("Job shop/pay is suspended, because it has failed")
+    assert any(text.endswith("resume or delete: shop/pay") for _, text in application_lines(plan, shows_all=False))
+
+
+def write_later(snapshot, current, **changes):
+    """The plan saw the Job as in the snapshot, and the masters have recorded ``current``."""
+    plan = plan_of(protect(forecast_input(snapshot, snapshot))[0]).model_copy(update=changes)
+    value = current and store([current]).value("Job", "shop/pay")
+    return later_jobs(plan, store(snapshot), {("Job", "shop/pay"): value}, NOW_S)
+
+
+@pytest.mark.parametrize(
+    ("current", "pod_count", "is_suspended"),
+    [
+        (job({"succeeded": 1}), 2, False),
+        (job({"succeeded": 1}), 1, True),
+        (job(FAILED), 2, True),
+        (job(uid="another"), 2, True),
+        (suspended_job(), 2, True),
+        (None, 2, True),
+    ],
+)
+def test_a_late_write_never_stops_a_pod_that_may_be_working(current, pod_count, is_suspended):
+    work = write_later([job(), *map(shard, range(pod_count))], current)
+
+    assert {write.kind for write in work.writes} == ({"suspend-job", "remove-pod"} if is_suspended else set())
+    assert bool(work.gaps) is not is_suspended
+
+
+def test_a_rollback_without_live_objects_removes_no_job_late():
+    snapshot = [cron_job(), job(owner="CronJob night")]
+
+    assert write_later(snapshot, None).writes
+    assert not write_later(snapshot, None, kind=PlanKind.ROLLBACK, undoes="earlier").writes
+
+
 def test_a_failed_forecast_holds_back_what_is_unknown():
     given = protected(forecast_input([job(), cron_job(DUE)]))
 
@@ -294,3 +395,10 @@ def test_a_cron_job_whose_role_writes_secrets_runs_again_and_the_plan_says_so(is
             assert not forecast.writes
         else:
             assert {write.kind for write in forecast.writes} == {"skip-runs", "finish-job"}
+
+
+@pytest.mark.parametrize(("deadline_s", "expected"), [(60, "older-configuration"), (86400, "runs-again")])
+def test_the_plan_says_if_a_deadline_keeps_a_cron_job_from_renewing_its_secret(deadline_s, expected):
+    given = forecast_input([cron_job(DUE, startingDeadlineSeconds=deadline_s)], [cron_job()])
+
+    assert [harm.kind for harm in cron_job_harms(given, secret_writers=["shop/night"])] == [expected]
