@@ -11,7 +11,7 @@ from itertools import chain
 
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
-from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.app.runs.live_objects import SMALL_DATABASE_BYTES, read_from_disks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.terminal import unless_interrupted
@@ -30,8 +30,6 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS
 from orchestrator.kubernetes.registry import parse_key
 
-_MAX_OPTIONAL_DOWNLOAD_BYTES = 64 << 20
-"""The largest database that is downloaded if no PV, Job, CronJob or database depends on it."""
 _MAX_RESIZE_CANDIDATES = 256
 """The number of changed pods that are read only to find a resize. They take about 2 MB."""
 _OPTIONAL_READ_S = 10
@@ -76,11 +74,12 @@ async def _read_disk(
     scan = checked.scan
     request = checked.prepared.request
     if not (has_work_or_data(scan.outlines) or any(map(_has_work_or_data_on_host, pods))):
-        return await read_from_disks(cluster, masters, scan.facts, timeouts.ADVICE_S, _MAX_OPTIONAL_DOWNLOAD_BYTES)
+        return await read_from_disks(cluster, masters, scan.facts, timeouts.ADVICE_S, only_if_small=True)
     if Purpose.ROLLBACK in request.purpose:  # it has a time limit of its own, and the hosts show the most
         return await read_from_disks(cluster, masters, scan.facts, timeouts.OPTIONAL_COPY_S)
-    left_s = timeouts.LIVE_OBJECTS_S - (cluster.clock.monotonic() - began_s)
-    if request.will_prompt and any(facts.volume.database_bytes > _MAX_OPTIONAL_DOWNLOAD_BYTES for facts in masters):
+    # A member that hangs may have used up the time. A small file is still worth a try.
+    left_s = max(timeouts.LIVE_OBJECTS_S - (cluster.clock.monotonic() - began_s), timeouts.ADVICE_S)
+    if request.will_prompt and any(facts.volume.database_bytes > SMALL_DATABASE_BYTES for facts in masters):
         cluster.reporter.note("Ctrl-C skips the reading of the live objects; the plan then holds back what is unknown")
     reading = read_from_disks(cluster, masters, scan.facts, left_s)
     found = await unless_interrupted(reading, cluster.stop, will_prompt=request.will_prompt)

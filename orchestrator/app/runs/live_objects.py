@@ -6,17 +6,21 @@ import asyncio
 from collections.abc import Iterable
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.core.hosts.history import is_older
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.text import format_duration, format_size
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import OrchestratorError, UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.ports import HostReadError
+
+SMALL_DATABASE_BYTES = 64 << 20
+"""A database of this size downloads in seconds."""
 
 
 async def read_from_disks(
@@ -24,7 +28,8 @@ async def read_from_disks(
     masters: Iterable[HostFacts],
     snapshot: SnapshotFacts,
     limit_s: float,
-    max_bytes: int | None = None,
+    *,
+    only_if_small: bool = False,
 ) -> tuple[OutlineStore, str]:
     """Return the newest intact data that is newer than the snapshot, and its host. Raises ResponseError.
 
@@ -33,15 +38,33 @@ async def read_from_disks(
     try:
         async with asyncio.timeout(limit_s):
             for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
-                size_bytes = facts.volume.database_bytes
-                if max_bytes and size_bytes > max_bytes:
-                    size = format_size(size_bytes)
-                    raise ResponseError(f"the database on {facts.host} ({size}) would only delay the restore")
-                if size_bytes and (objects := await _read_database(cluster, facts, snapshot)):
+                if not facts.volume.database_bytes:
+                    continue
+                _refuse_useless_download(facts, snapshot, only_if_small=only_if_small)
+                if objects := await _read_database(cluster, facts, snapshot):
                     return objects, facts.host
     except TimeoutError as error:
         raise ResponseError(f"etcd's database could not be downloaded in {format_duration(limit_s)}") from error
     raise ResponseError("no member's own database is readable and newer than the snapshot")
+
+
+def _refuse_useless_download(facts: HostFacts, snapshot: SnapshotFacts, *, only_if_small: bool) -> None:
+    size_bytes = facts.volume.database_bytes
+    if size_bytes <= SMALL_DATABASE_BYTES:
+        return
+    database = f"the database on {facts.host} ({format_size(size_bytes)})"
+    if only_if_small:
+        raise ResponseError(f"{database} would only delay the restore")
+    if facts.member.has_quorum:  # it writes every second, and a file that has changed meanwhile is discarded
+        raise ResponseError(f"{database} cannot be copied while etcd writes to it")
+    # The download stays on the disk, and without room for the copy of the snapshot, nothing could be restored.
+    try:
+        with private_spool() as spool:
+            problem = spool.disk_space_problem(size_bytes + snapshot.size_bytes)
+    except UsageError as error:
+        raise ResponseError(f"{database} cannot be downloaded: {error.message}") from error
+    if problem:
+        raise ResponseError(f"{database} does not fit beside the snapshot's copy: {problem}; set TMPDIR to read it")
 
 
 async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:

@@ -5,7 +5,9 @@ simulator's invariants are off, because they know only one snapshot.
 """
 
 import asyncio
+import gzip
 import sys
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
@@ -38,7 +40,7 @@ from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
-from orchestrator.ports import Connections
+from orchestrator.ports import Connections, HostReadError
 from tests.sim import manual
 from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.sim.cluster import SimDistro, make_world, with_data_entries, with_login
@@ -132,9 +134,13 @@ class Site:
         self.publish()
         (self.directory / "backup.db").write_bytes(self.store.snapshot_of(self.world.masters[0].etcd))
 
-    def destroy_etcd(self):
+    def stop_etcd(self):
         for host in self.world.masters:
             host.kill_etcd()
+
+    def destroy_etcd(self):
+        self.stop_etcd()
+        for host in self.world.masters:
             host.disk.write(DB, "damaged")
 
     def crash_laptop(self):
@@ -193,6 +199,7 @@ class Site:
         cluster = Cluster(
             self.world.inventory, distro, builders.scripts(), connections, VirtualClock(), reporter, log_in=log_in
         )
+        cluster.stream = self._stream_database
         session = replace(Session.on(cluster), confirm=self.confirm)
 
         async def command():
@@ -258,6 +265,8 @@ class Site:
         use(execute, "write_attempt_report", lambda *_: None)
         use(RemoteSnapshotJob, "download", lambda *arguments: self._download(*arguments))
         use(Session, "new_spool", self._spool_factory())
+        for module in ("orchestrator.app.session.download", "orchestrator.app.runs.live_objects"):
+            use(f"{module}.private_spool", lambda: nullcontext(Spool(Path(mkdtemp(dir=self.directory)))))
         use(asyncio, "to_thread", _call_at_once)
         use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
         use("orchestrator.app.session.terminal.record_signal", lambda *_, **__: None)
@@ -277,6 +286,15 @@ class Site:
         await asyncio.sleep(self.download_s)
         history = from_file(self.world.hosts[job.remote.name].disk.read(f"{job.directory}/safety.db"))
         spool.part_path(name).write_bytes(self.store.snapshot_of(history))
+
+    async def _stream_database(self, host, command, max_bytes):
+        self.downloads += 1
+        self._trigger("download")
+        await asyncio.sleep(self.download_s)
+        database = self.world.hosts[host].disk.read(DB)
+        if database == b"damaged":
+            raise HostReadError(f"{host}: Input/output error")
+        yield gzip.compress(self.store.snapshot_of(from_file(database)))
 
     def _show(self, console, preview):
         self.shown_plan = preview.plan
