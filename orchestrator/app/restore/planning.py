@@ -36,6 +36,7 @@ from orchestrator.core.cost.api_servers import without_staying_api_servers
 from orchestrator.core.cost.cloud import with_cloud_changes
 from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
+from orchestrator.core.leaders.protection import fenced_on_nodes
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
@@ -150,7 +151,7 @@ async def plan_forecast(
     writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
-    findings = (*findings, *_unlisted_nodes(cluster, checked, effects.live))
+    findings = (*findings, *_unlisted_nodes(cluster, checked, effects))
     kept = kept_keys((*writes, *effects.deferred), effects.placement, checked.scan.outlines)
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
@@ -163,12 +164,15 @@ async def plan_forecast(
     return PlannedRestore(preview, sent.path, checked, pack_carried(writes, effects.live))
 
 
-def _unlisted_nodes(cluster: Cluster, checked: CheckedRestore, live: OutlineStore | None) -> tuple[Finding, ...]:
+def _unlisted_nodes(cluster: Cluster, checked: CheckedRestore, forecast: ApplicationForecast) -> tuple[Finding, ...]:
+    live = forecast.live
     nodes = set(live.names("Node") if live else checked.scan.facts.nodes)
     if checked.prepared.move:
         nodes.difference_update(checked.prepared.move.gone_nodes)
     snapshot = "" if live or checked.source.salvaged_from else checked.source.address
-    return compare_with_nodes(cluster, nodes, checked.preflight.observation.facts_by_host, snapshot)
+    unlisted = nodes.difference(host.node for host in cluster.inventory.hosts)
+    fenced = fenced_on_nodes(forecast.applications.leaders or (), checked.scan.outlines, unlisted)
+    return compare_with_nodes(cluster, nodes, checked.preflight.observation.facts_by_host, snapshot, fenced)
 
 
 async def _prepare_file(

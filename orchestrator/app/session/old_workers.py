@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +12,7 @@ from orchestrator.adapters.config.inventory_file import unused_name
 from orchestrator.app.session.authorities import read_present_authorities
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_nodes import read_live_nodes
-from orchestrator.core.checks.cluster import check_unlisted_nodes, reset_worker_finding, stranger_finding
+from orchestrator.core.checks.cluster import NOT_RESTARTED, check_unlisted_nodes, reset_worker_finding, stranger_finding
 from orchestrator.core.cost.live_keys import newest_serving_member
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -28,10 +28,14 @@ from orchestrator.etcd.members import ResponseError
 
 
 def compare_with_nodes(
-    cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str], snapshot: str
+    cluster: Cluster, nodes: Collection[str] | None, seen: Collection[str], snapshot: str, fenced: Sequence[str] = ()
 ) -> tuple[Finding, ...]:
+    """``fenced`` has the databases whose primary the unlisted Nodes might have shown."""
     unseen = {host.name for host in cluster.inventory.hosts}.difference(seen)
-    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, _new_file(cluster), snapshot))
+    effect = NOT_RESTARTED
+    if fenced:
+        effect += f", or look there for the primary of {join_names(fenced)} instead of fencing it"
+    return tuple(check_unlisted_nodes(cluster.inventory, nodes, unseen, _new_file(cluster), snapshot, effect=effect))
 
 
 def check_rollback_nodes(cluster: Cluster, restore: Plan, seen: Collection[str]) -> Iterator[Finding]:

@@ -21,6 +21,8 @@ from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked,
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.text import agree, join_names, pluralize, shell_line
 
+NOT_RESTARTED = "a restore would not restart them"
+
 
 def check_unlisted_nodes(
     inventory: Inventory,
@@ -29,7 +31,7 @@ def check_unlisted_nodes(
     new_file: str,
     snapshot: str = "",
     *,
-    effect: str = "a restore would not restart them",
+    effect: str = NOT_RESTARTED,
 ) -> Iterator[Finding]:
     """Warn about Nodes that the inventory lacks.
 

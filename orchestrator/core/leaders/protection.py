@@ -273,6 +273,18 @@ def check_leaders(leaders: Sequence[Leader], *, is_rollback: bool = False) -> It
         yield block(Check.LEADER_CHANGED, "", f"{leader.subject} {describe_leader(leader)}", remedy, can_override=True)
 
 
+def fenced_on_nodes(leaders: Sequence[Leader], snapshot: OutlineStore, nodes: Collection[str]) -> list[str]:
+    """Return the databases that are fenced for lack of evidence, and that have an instance on one of these Nodes."""
+    subjects = []
+    for leader in leaders:
+        if leader.action is not LeaderAction.FENCED or leader.obstacle:
+            continue
+        pods = [snapshot.get("Pod", f"{leader.namespace}/{name}") for name in leader.instances]
+        if any(pod and pod.spec.nodeName in nodes for pod in pods):
+            subjects.append(leader.subject)
+    return subjects
+
+
 def leaders_to_recheck(plan: Plan) -> list[Leader]:
     """Return the leaders for which a failover after the plan would make the plan unsafe."""
     if not plan.restores_snapshot:

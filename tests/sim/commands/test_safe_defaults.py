@@ -10,7 +10,7 @@ from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.report.plan.overview import summary_lines
 from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError
-from tests.sim.commands.shop import Shop, begin_work, finish_work, hide_servers, key_of, unix_time
+from tests.sim.commands.shop import Shop, begin_work, cron_job, finish_work, hide_servers, key_of, unix_time
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.databases import cloudnative_pg
 from tests.unit.core.applications.objects import pvc, stored, volume
@@ -113,6 +113,44 @@ async def test_a_fence_waits_until_resume_sees_it_released(site):
     assert "choose the primary of CloudNativePG shop/db" in completed.error.message
     assert mended.error is None
     assert not mended.document().held_back
+
+
+@story
+async def test_a_fence_names_the_init_that_adds_the_nodes_of_its_database(site):
+    objects = second_database("db-1")
+    for kind, _, content in objects:
+        if kind == "Pod":
+            content["spec"]["nodeName"] = "unlisted"
+    site.shop.add(stored("Node", "unlisted"), *objects)
+    await site.back_up()
+    site.destroy_etcd()
+
+    plan = await site.save_plan()
+
+    (finding,) = [finding for finding in plan.findings if finding.nodes == ("unlisted",)]
+    assert "the primary of CloudNativePG shop/test instead of fencing it" in finding.what
+    assert "orchestrator init " in finding.remedy
+
+
+@pytest.mark.parametrize("etcd", ["healthy", "without a quorum", "destroyed"])
+def test_a_backup_that_has_caught_the_run_of_a_cron_job_is_restored_with_exit_0(etcd):
+    async def restore(site):
+        site.shop.add(cron_job("2026-11-22T02:00:00Z"))
+        site.shop.add(stored("Job", "shop/night-29921880", {"ttlSecondsAfterFinished": 60}, owner="CronJob night"))
+        await site.back_up()
+        await asyncio.sleep(100)
+        delete(site, "shop/night-29921880")
+        if etcd == "without a quorum":
+            for host in site.world.masters[1:]:
+                host.kill_etcd()
+        elif etcd == "destroyed":
+            site.destroy_etcd()
+        return await site.restore(), site.store.live.read("Job", "shop/night-29921880")
+
+    completed, job = simulate(restore, masters=3 if etcd == "without a quorum" else 1)
+
+    assert completed.error is None
+    assert job is None or job["spec"]["suspend"]
 
 
 def second_database(primary):
