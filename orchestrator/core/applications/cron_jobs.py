@@ -5,13 +5,13 @@ Source: kubernetes/kubernetes pkg/controller/cronjob/utils.go.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SecretWriters, WriteKind
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, is_terminating, true_conditions
 
@@ -28,7 +28,7 @@ class _Run(NamedTuple):
     is_certain: bool
 
 
-def cron_job_harms(forecast_input: ForecastInput, secret_writers: Collection[str]) -> Iterator[Harm]:
+def cron_job_harms(forecast_input: ForecastInput, secret_writers: SecretWriters) -> Iterator[Harm]:
     traces = JobTraces(forecast_input)
     for name, cron_job in forecast_input.snapshot.items("CronJob"):
         with forecast_input.failures.examining(f"CronJob {name}"):
@@ -37,13 +37,17 @@ def cron_job_harms(forecast_input: ForecastInput, secret_writers: Collection[str
                 yield Harm(EffectKind.REMOVED, f"CronJob {name}", RECREATED)
             if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
                 yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
-            elif not (cron_job.spec.suspend or is_terminating(cron_job)):
-                yield from _resumption_harms(forecast_input, name)
-                run = _forgotten_run(forecast_input, traces, name, cron_job)
-                if run and _would_repeat(cron_job, run.at_s, forecast_input.now_s):
-                    yield _repetition_harm(forecast_input, name, run, writes_secrets=name in secret_writers)
-                elif run and name in secret_writers and not _will_catch_up(cron_job, forecast_input.now_s):
-                    yield Harm(EffectKind.OLDER_CONFIGURATION, f"CronJob {name}", _MISSES_RENEWAL)
+            if cron_job.spec.suspend or is_terminating(cron_job):  # it will not start any run
+                continue
+            yield from _resumption_harms(forecast_input, name)
+            run = _forgotten_run(forecast_input, traces, name, cron_job)
+            if run is None:
+                continue
+            writes_secrets = name in secret_writers.cron_jobs
+            if _would_repeat(cron_job, run.at_s, forecast_input.now_s):
+                yield _repetition_harm(forecast_input, name, run, writes_secrets=writes_secrets)
+            elif writes_secrets and not _will_catch_up(cron_job, forecast_input.now_s):
+                yield Harm(EffectKind.OLDER_CONFIGURATION, f"CronJob {name}", _MISSES_RENEWAL)
     for name in forecast_input.created("CronJob"):
         yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 

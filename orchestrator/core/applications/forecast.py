@@ -45,6 +45,7 @@ from orchestrator.core.model.applications import (
     ProtectiveWrite,
     ReadyWorkload,
     RestoredObjects,
+    SecretWriters,
     WriteKind,
     describe_subject,
 )
@@ -101,7 +102,7 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
         failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
     alone = replace(forecast_input, failures=failures)
     harms: list[Harm] = []
-    writers: Collection[str] = ()
+    writers = SecretWriters()
     with failures.examining("PVs"):
         harms += volume_harms(alone)
     with failures.examining("Jobs and CronJobs"):
@@ -124,8 +125,8 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
         doubts = older_configuration(forecast_input, groups)
-    writers: Collection[str] = ()
-    with failures.examining("the roles of CronJobs"):
+    writers = SecretWriters()
+    with failures.examining("the roles of Jobs and CronJobs"):
         writers = secret_writers(forecast_input.snapshot)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
@@ -194,7 +195,7 @@ def _is_deferred(forecast_input: ForecastInput, write: ProtectiveWrite) -> bool:
 
 
 def _record(
-    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: Collection[str]
+    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: SecretWriters
 ) -> RestoredObjects | None:
     with forecast_input.failures.examining("Jobs and PVs after this plan"):
         return restored_objects(forecast_input.snapshot, writes, writers)
@@ -216,7 +217,7 @@ def _correct_addresses(
     return parking, unallocated
 
 
-def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: Collection[str]) -> list[Harm]:
+def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: SecretWriters) -> list[Harm]:
     generators = {
         "operators": operator_harms(forecast_input, groups),
         "PVs": volume_harms(forecast_input),

@@ -8,6 +8,7 @@ A Job that is unfinished in the snapshot gets these edits:
     since then, it                     edit
     has completed                      its status is copied
     ... and the volumes are reverted   suspended, because its work may be reverted too
+    ... and it may write Secrets       suspended, for the same reason
     has failed                         suspended, because the disaster may be the cause
     has completed some indexes         those are copied; suspended if the volumes are reverted, or without indexes
     was suspended                      suspended
@@ -24,13 +25,13 @@ from __future__ import annotations
 import json
 import re
 from bisect import bisect_right
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.applications.cron_jobs import RENEWS_SECRETS
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SuspensionCause, WriteKind
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SecretWriters, SuspensionCause, WriteKind
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outlines import (
     Outline,
@@ -46,14 +47,16 @@ _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "will repeat the work that it has done since the snapshot"
 
 
-def job_harms(forecast_input: ForecastInput, groups: PodGroups, secret_writers: Collection[str]) -> Iterator[Harm]:
+def job_harms(forecast_input: ForecastInput, groups: PodGroups, secret_writers: SecretWriters) -> Iterator[Harm]:
     traces = JobTraces(forecast_input)
     for name, job in forecast_input.snapshot.items("Job"):
         with forecast_input.failures.examining(f"Job {name}"):
             if not (has_finished(job) or is_terminating(job)):
-                yield from _UnfinishedJob(forecast_input, groups, traces, name, job).harms(secret_writers)
-    with_pods = {name for kind, name in groups.by_workload if kind == "Job"}
-    for name in with_pods.union(forecast_input.live.names("Job") if forecast_input.live else ()):
+                yield from _UnfinishedJob(forecast_input, groups, traces, secret_writers, name, job).harms()
+    may_be_running = {name for kind, name in groups.by_workload if kind == "Job"}
+    if forecast_input.live:
+        may_be_running.update(forecast_input.live.names("Job"))
+    for name in may_be_running:
         with forecast_input.failures.examining(f"Job {name}"):
             if what := _describe_end(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
                 yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
@@ -90,10 +93,18 @@ class _UnfinishedJob:
     """A Job that has not finished in the snapshot."""
 
     def __init__(
-        self, forecast_input: ForecastInput, groups: PodGroups, traces: JobTraces, name: str, job: Outline
+        self,
+        forecast_input: ForecastInput,
+        groups: PodGroups,
+        traces: JobTraces,
+        secret_writers: SecretWriters,
+        name: str,
+        job: Outline,
     ) -> None:
         self.traces = traces
         self.cron_job = cron_job_of(name, job)
+        self.must_repeat = self.cron_job in secret_writers.cron_jobs
+        self.writes_secrets = self.cron_job is None and name in secret_writers.jobs
         self.forecast_input = forecast_input
         self.name = name
         self.job = job
@@ -104,12 +115,12 @@ class _UnfinishedJob:
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
 
-    def harms(self, secret_writers: Collection[str]) -> Iterator[Harm]:
+    def harms(self) -> Iterator[Harm]:
         if self.job.spec.suspend:
             yield from self._suspended_harms()
             return
         if harm := self._repetition():
-            if self.cron_job in secret_writers:
+            if self.must_repeat:
                 harm = self._harm(f"{harm.what}, {RENEWS_SECRETS}")
             yield harm
         if self.live_object and has_finished(self.live_object):
@@ -124,7 +135,7 @@ class _UnfinishedJob:
         live_object = self.live_object
         if live_object is None:
             return
-        if "Complete" in true_conditions(live_object) and not self.forecast_input.restores_volumes:
+        if "Complete" in true_conditions(live_object) and not self._reverted_work():
             yield self._completed_harm(live_object)
         elif not live_object.spec.suspend:
             yield self._harm("will be suspended again, and will start over if it is resumed")
@@ -139,7 +150,7 @@ class _UnfinishedJob:
         if live_object and has_finished(live_object):
             return self._completed_harm(live_object)
         if live_object and live_object.status.succeeded > self.job.status.succeeded:
-            if self._can_keep_indexes(live_object) and not self.forecast_input.restores_volumes:
+            if self._can_keep_indexes(live_object) and not self._reverted_work():
                 return self._harm(_REPEATS, self._keep_indexes(live_object))
             # A count cannot be copied: nothing says which of the snapshot's pods it includes.
             cause = self._live_suspension() if self._was_suspended() else SuspensionCause.PROGRESSED
@@ -151,12 +162,20 @@ class _UnfinishedJob:
 
     def _completed_harm(self, live_object: Outline) -> Harm:
         what = "will run again, although it has finished"
-        if self.forecast_input.restores_volumes:
-            return self._harm(what, self._hold(SuspensionCause.VOLUMES_REVERTED))
+        if cause := self._reverted_work():
+            return self._harm(what, self._hold(cause))
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
         return self._harm(what, [write, *self._removals(self.pods)])
+
+    def _reverted_work(self) -> SuspensionCause | None:
+        """Return why the restore may undo what the Job has done, so that it must not stay Complete."""
+        if self.forecast_input.restores_volumes:
+            return SuspensionCause.VOLUMES_REVERTED
+        if self.writes_secrets:
+            return SuspensionCause.SECRETS_REVERTED
+        return None
 
     def _was_restored(self) -> bool:
         """Return False in a rollback if the backup lacked the Job, so that it has not run since."""

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from orchestrator.core.applications.cron_jobs import last_run_s
 from orchestrator.core.applications.volumes import VOLUME, pvc_name
 from orchestrator.core.applications.writes import new_values
-from orchestrator.core.model.applications import JOB_WRITES, ProtectiveWrite, RestoredObjects, WriteKind
+from orchestrator.core.model.applications import JOB_WRITES, ProtectiveWrite, RestoredObjects, SecretWriters, WriteKind
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import has_finished, is_terminating
 
 
 def restored_objects(
-    snapshot: OutlineStore, writes: Sequence[ProtectiveWrite], secret_writers: Collection[str]
+    snapshot: OutlineStore, writes: Sequence[ProtectiveWrite], secret_writers: SecretWriters
 ) -> RestoredObjects:
     job_writes = [write for write in writes if write.kind in JOB_WRITES]
     copy = snapshot.with_changes(new_values(job_writes, snapshot, None)) if job_writes else snapshot
@@ -34,7 +34,7 @@ def restored_objects(
         jobs=tuple(sorted(jobs)),
         suspended_jobs=tuple(sorted(suspended_jobs)),
         cron_jobs=cron_jobs,
-        secret_writers=tuple(sorted(secret_writers)),
+        secret_writers=secret_writers,
         retained_volumes=tuple(sorted(retained)),
         free_volumes=tuple(sorted(free - reserved)),
     )

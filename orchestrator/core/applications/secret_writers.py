@@ -1,4 +1,4 @@
-"""The CronJobs that may renew a token or a password in a Secret. The restore reverts that, so they must run again.
+"""The Jobs and CronJobs that may renew a token or a password in a Secret. The restore reverts that work.
 
 A role counts only if it names Secrets. One for all resources, such as `cluster-admin`, says nothing about the Job.
 
@@ -10,8 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from orchestrator.core.model.applications import SecretWriters
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.outlines import Outline, has_finished
 
 _WRITING_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection", "*"))
 _CORE_GROUPS = frozenset(("", "*"))
@@ -24,20 +25,27 @@ class _Subject(NamedTuple):
     name: str
 
 
-def secret_writers(snapshot: OutlineStore) -> set[str]:
-    if not snapshot.names("CronJob"):
-        return set()
+def secret_writers(snapshot: OutlineStore) -> SecretWriters:
+    unfinished = [name for name, job in snapshot.items("Job") if not has_finished(job)]
+    if not (unfinished or snapshot.names("CronJob")):
+        return SecretWriters()
     allowed = set(_subjects_that_write_secrets(snapshot))
-    writers = set()
-    for name in snapshot.names("CronJob"):
+    cron_jobs = []
+    for name in sorted(snapshot.names("CronJob")):
         cron_job = snapshot.get("CronJob", name, "CronJobRuns")
-        if cron_job and not allowed.isdisjoint(_subjects_of(name.partition("/")[0], cron_job)):
-            writers.add(name)
-    return writers
+        if cron_job and not allowed.isdisjoint(_subjects_of(name, cron_job.spec.jobTemplate)):
+            cron_jobs.append(name)
+    jobs = []
+    for name in sorted(unfinished):
+        job = snapshot.get("Job", name, "JobRuns")
+        if job and not allowed.isdisjoint(_subjects_of(name, job)):
+            jobs.append(name)
+    return SecretWriters(cron_jobs=tuple(cron_jobs), jobs=tuple(jobs))
 
 
-def _subjects_of(namespace: str, cron_job: Outline) -> list[_Subject]:
-    account = cron_job.spec.jobTemplate.spec.template.spec.serviceAccountName or "default"
+def _subjects_of(name: str, job: Outline) -> list[_Subject]:
+    namespace = name.partition("/")[0]
+    account = job.spec.template.spec.serviceAccountName or "default"
     return [_service_account(namespace, account), _Subject("Group", f"system:serviceaccounts:{namespace}")]
 
 

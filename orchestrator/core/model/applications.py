@@ -151,6 +151,18 @@ class MovedDisk(Frozen):
         return bool(self.unrecorded) and not self.stale
 
 
+class SecretWriters(Frozen):
+    """Those whose ServiceAccounts may write Secrets, as `NAMESPACE/NAME`. A restore reverts such work.
+
+    Attributes:
+        cron_jobs: These repeat their runs on purpose.
+        jobs: The unfinished Jobs. One that has completed since is suspended, unless a CronJob owns it.
+    """
+
+    cron_jobs: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
+
+
 class RestoredObjects(Frozen):
     """The state in which a run restores Jobs, CronJobs and PVs. Whatever differs from it has happened since.
 
@@ -158,7 +170,6 @@ class RestoredObjects(Frozen):
         jobs: The Jobs that will run, as `NAMESPACE/NAME`.
         suspended_jobs: The other unfinished Jobs.
         cron_jobs: For each CronJob that is not suspended, the Unix time up to which its runs count as done.
-        secret_writers: The CronJobs that repeat their runs on purpose, because they may write Secrets.
         retained_volumes: The PVs to which the run gives the reclaim policy `Retain`.
         free_volumes: The PVs that any PVC may bind.
     """
@@ -166,7 +177,7 @@ class RestoredObjects(Frozen):
     jobs: tuple[str, ...] = ()
     suspended_jobs: tuple[str, ...] = ()
     cron_jobs: dict[str, int] = Field(default_factory=dict)
-    secret_writers: tuple[str, ...] = ()
+    secret_writers: SecretWriters = SecretWriters()
     retained_volumes: tuple[str, ...] = ()
     free_volumes: tuple[str, ...] = ()
 
@@ -251,6 +262,7 @@ class SuspensionCause(StrEnum):
     DELETED = "deleted"
     PROGRESSED = "progressed"
     VOLUMES_REVERTED = "volumes-reverted"
+    SECRETS_REVERTED = "secrets-reverted"
     SUSPENDED = "suspended"
     UNKNOWN = "unknown"
 

@@ -76,6 +76,7 @@ _SUSPENSIONS = {
     SuspensionCause.DELETED: "it was deleted after the snapshot, perhaps when it had finished",
     SuspensionCause.PROGRESSED: "it has done a part of its work since the snapshot",
     SuspensionCause.VOLUMES_REVERTED: "it has completed since the snapshot, but its volumes may be reverted",
+    SuspensionCause.SECRETS_REVERTED: "it has completed since the snapshot, but may have written reverted Secrets",
     SuspensionCause.SUSPENDED: "someone has suspended it since the snapshot",
     SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
 }

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.later_work import later_jobs
-from orchestrator.core.model.applications import Protection, RestoredObjects
+from orchestrator.core.model.applications import Protection, RestoredObjects, SecretWriters
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.plan.applications import application_lines, check_lines, release_lines
 from tests.support import builders
@@ -401,4 +401,15 @@ def test_a_cron_job_whose_role_writes_secrets_runs_again_and_the_plan_says_so(is
 def test_the_plan_says_if_a_deadline_keeps_a_cron_job_from_renewing_its_secret(deadline_s, expected):
     given = forecast_input([cron_job(DUE, startingDeadlineSeconds=deadline_s)], [cron_job()])
 
-    assert [harm.kind for harm in cron_job_harms(given, secret_writers=["shop/night"])] == [expected]
+    assert [harm.kind for harm in cron_job_harms(given, SecretWriters(cron_jobs=("shop/night",)))] == [expected]
+
+
+@pytest.mark.parametrize(("account", "expected"), [("renewer", "suspend-job"), ("other", "finish-job")])
+def test_a_job_that_may_have_written_a_reverted_secret_does_not_stay_complete(account, expected):
+    spec = {"template": {"spec": {"serviceAccountName": account}}}
+    rbac = [
+        ("Role", "shop/role", {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]}),
+        ("RoleBinding", "shop/binding", {"subjects": SUBJECTS[True][:1], "roleRef": {"kind": "Role", "name": "role"}}),
+    ]
+
+    assert kinds(forecast_input([stored("Job", "shop/pay", spec), *rbac], [job(COMPLETE)])) == {expected}
