@@ -125,8 +125,10 @@ class AddressForecast:
         for name in snapshot.names("EndpointSlice"):
             with self._forecast_input.failures.examining(f"EndpointSlice {name}"):
                 endpoint_slice = snapshot.get("EndpointSlice", name, "EndpointSliceAddresses")
+                if endpoint_slice is None:
+                    continue
                 patches = {}
-                for position, endpoint in enumerate(endpoint_slice.endpoints if endpoint_slice else ()):
+                for position, endpoint in enumerate(endpoint_slice.endpoints):
                     if patch := self._endpoint_patch(name.partition("/")[0], endpoint):
                         patches[str(position)] = patch
                 if patches:
@@ -136,11 +138,14 @@ class AddressForecast:
         target = endpoint.targetRef
         if target.kind != "Pod" or not endpoint.addresses:
             return None
-        pod, old = f"{namespace}/{target.name}", endpoint.addresses[0]
+        pod = f"{namespace}/{target.name}"
+        old = endpoint.addresses[0]
         new = self._changes.get(pod, {}).get(old, old)
         if new and new != old:
             return {"addresses": [new]}
         if new and old in self._unmoved:
             return None
         is_taken = target.uid not in self._groups.running and self._users.get(old, pod) != pod
-        return {"conditions": {"ready": False, "serving": False}} if is_taken or new is None else None
+        if is_taken or new is None:  # the Service would send requests to another pod, or to none
+            return {"conditions": {"ready": False, "serving": False}}
+        return None

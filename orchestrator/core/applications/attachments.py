@@ -143,8 +143,14 @@ class AttachmentForecast:
     @cached_property
     def _serving_nodes(self) -> set[str]:
         """The Nodes of the StatefulSets' pods that keep running."""
-        kept = self._input.placement.kept_pods if self._input.placement else ()
-        return {pod.spec.nodeName for name in kept if (pod := self._copy.get("Pod", name)) and has_identity(pod)}
+        nodes: set[str] = set()
+        if self._input.placement is None:
+            return nodes
+        for name in self._input.placement.kept_pods:
+            pod = self._copy.get("Pod", name)
+            if pod and has_identity(pod):
+                nodes.add(pod.spec.nodeName)
+        return nodes
 
     def _removal(self, disk: CsiDisk, volume: str, node: str) -> Iterator[ProtectiveWrite]:
         yield ProtectiveWrite(kind=WriteKind.REMOVE_ATTACHMENT, name=disk.attachment_name(node), argument=volume)

@@ -112,11 +112,22 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
     effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in harms])
     restored = _record(alone, writes, writers)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
-    applications = Applications(effects=tuple(effects), unknown=tuple(failures.lines), restored=restored)
+    applications = Applications(
+        effects=tuple(effects), unknown=tuple(failures.lines), may_lack_workers=True, restored=restored
+    )
     return ApplicationForecast(applications, known, tuple(writes), errors=tuple(failures.errors.values()))
 
 
 def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
+    """Return what the restore does, and the writes that prevent harm. Each stage depends on those before it.
+
+    1. Placement edits the snapshot, so that the Nodes and pods which stay cause no harm.
+    2. The harms are found. Their writes delete some pods, which then need no parking.
+    3. Parking is chosen. A parked pod needs no address, and is not stranded on a Node that has left.
+    4. The allowed writes are selected. A disk can be recorded only for a PV that they keep.
+
+    A stage that fails on an object adds a line to ``failures``, and the forecast goes on.
+    """
     failures = ForecastFailures()
     forecast_input = replace(forecast_input, failures=failures)
     with failures.examining("where the pods run"):
@@ -164,6 +175,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         ready_before=_ready_live_workloads(forecast_input, ready),
         silent_nodes=silent_nodes,
         unknown=(*_unknowns(forecast_input, groups, silent_nodes), *disks.unknowns(), *failures.lines),
+        may_lack_workers=forecast_input.live is None,
         moved_disks=tuple(disks.moved),
         unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
         restored=restored,
@@ -254,7 +266,14 @@ def _is_allowed(forecast_input: ForecastInput, harm: Harm) -> bool:
 
 
 def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list[Effect], list[ProtectiveWrite]]:
-    """Return the effects that remain, and the writes that prevent the others."""
+    """Return the effects that remain, and the writes that prevent the others.
+
+    the scope allows it   the harm's writes         written        the effect is listed
+    yes                   prevent it                all            no
+    yes                   only reduce it            all            yes
+    yes                   edit an encrypted value   its fallback   yes
+    no                    any                       none           yes
+    """
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
@@ -267,8 +286,9 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
             writes += own_writes
             if is_preventable:
                 continue
-        effect = Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods)
-        effects.append(effect.model_copy(update={"is_preventable": is_preventable}))
+        effects.append(
+            Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods, is_preventable=is_preventable)
+        )
     return effects, list(dict.fromkeys(writes))
 
 

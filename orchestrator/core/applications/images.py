@@ -24,7 +24,9 @@ def describe_images(forecast_input: ForecastInput, groups: PodGroups, workload: 
                 return f"will revert from image {new} to {old}"
     group = groups.by_workload[workload]
     names = group.stored
-    for newer in group.newer if names else ():
+    if not names:  # there is no older pod to compare with
+        return None
+    for newer in group.newer:
         name = f"{newer.namespace}/{newer.name}"
         older = name if name in forecast_input.snapshot.names("Pod") else names[0]
         if workload.kind == "Deployment" and older.rpartition("-")[0] == name.rpartition("-")[0]:
@@ -63,15 +65,15 @@ def _other_names(
     forecast_input: ForecastInput, pod_name: str, container: str, image: str, node_name: str
 ) -> Iterator[str]:
     """Yield what the runtimes called a container's image at the time of the snapshot."""
-    pod = forecast_input.snapshot.get("Pod", pod_name, view="PodImages")
-    for status in (*pod.status.containerStatuses, *pod.status.initContainerStatuses) if pod else ():
-        if status.name == container:
-            yield _short_name(status.image)
-    node = forecast_input.snapshot.get("Node", node_name, view="NodeImages")
-    for stored in node.status.images if node else ():
-        names = [_short_name(name) for name in stored.names]
-        if image in names:
-            yield from names
+    if pod := forecast_input.snapshot.get("Pod", pod_name, view="PodImages"):
+        for status in (*pod.status.containerStatuses, *pod.status.initContainerStatuses):
+            if status.name == container:
+                yield _short_name(status.image)
+    if node := forecast_input.snapshot.get("Node", node_name, view="NodeImages"):
+        for stored in node.status.images:
+            names = [_short_name(name) for name in stored.names]
+            if image in names:
+                yield from names
 
 
 def _pair_images(new_images: Mapping[str, str], old_spec: Outline) -> Iterator[tuple[str, str, str]]:

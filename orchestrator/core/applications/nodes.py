@@ -73,9 +73,11 @@ def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
     """Report the pods that stay bound to a Node that has left, or to a lost host that may not be running."""
     lost = {node for node in forecast_input.lost_nodes if not _is_ready(forecast_input, node)}
     nodes = {node for node in forecast_input.snapshot.names("Node") if forecast_input.has_left(node) or node in lost}
+    if not nodes:
+        return
     rescued = {*parked, *placement_of(forecast_input).written(WriteKind.REMOVE_POD)}
     stranded = defaultdict(list)
-    for workload, group in groups.by_workload.items() if nodes else ():
+    for workload, group in groups.by_workload.items():
         if workload.kind == "DaemonSet":  # its pod is needed nowhere else
             continue
         for name in set(group.stored) - rescued:
@@ -155,9 +157,12 @@ def vanished_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
     for workload, group in groups.by_workload.items():
         if not workload.is_stateful_set:
             continue
-        names = sorted(set(group.gone).difference(on_hosts, parked))
-        pods = {name: forecast_input.snapshot.get("Pod", name) for name in names}
-        if vanished := [name for name, pod in pods.items() if pod and pod.metadata.uid not in logged]:
+        vanished = []
+        for name in sorted(set(group.gone).difference(on_hosts, parked)):
+            pod = forecast_input.snapshot.get("Pod", name)
+            if pod and pod.metadata.uid not in logged:  # a pod that has left its logs may only be crashing
+                vanished.append(name)
+        if vanished:
             place = "a worker that the inventory lacks, it will run twice or wait for its disk"
             what = f"no reached host has {join_names(vanished)}; if that runs on {place}"
             yield Harm(EffectKind.RUNS_TWICE, str(workload), what)

@@ -36,17 +36,22 @@ def with_placement(forecast_input: ForecastInput) -> ForecastInput:
     """Return the input whose snapshot has the live Nodes, and the pods that have only moved."""
     if forecast_input.live is None or not forecast_input.scope.corrections:
         return forecast_input
+    # A Node that an earlier restore's snapshot lacked is missing too, although it has not left.
     deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
     known_names = tuple(rejoined_nodes(forecast_input))
     staying = [*known_names, *newer_nodes(forecast_input)]
+    # After an earlier restore, revisions do not show which Nodes are newer, so the run would have to read them all.
     to_read = forecast_input.live.names("Node") if forecast_input.may_be_restored else staying
     may_defer = forecast_input.defers_newer_objects and len(to_read) <= _MAX_DEFERRED_NODES
+    deferred = []
+    if may_defer:
+        deferred = [name for name in staying if not _is_encrypted(forecast_input, name)]
     placement = Placement(
         is_after_restore=forecast_input.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
         rejoined_nodes=known_names,
         unready_nodes=tuple(name for name in staying if not is_ready(forecast_input.live, name)),
-        deferred_nodes=tuple(name for name in staying if may_defer and not _is_encrypted(forecast_input, name)),
+        deferred_nodes=tuple(deferred),
     )
     edited = _with_writes(replace(forecast_input, placement=placement), _departures(forecast_input, deleted, staying))
     if forecast_input.scope.newer_objects is NewerObjects.AS_THEY_ARE:
@@ -179,10 +184,12 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
     """Remove the pods that would wait on a Node that has left, if their controllers may recreate them at once."""
     placement = placement_of(forecast_input)
     left = set(placement.left_nodes)
+    if not left:
+        return forecast_input
     parked = {pod.name for pod in choice.pods}
     at_risk = {harm.subject for harm in choice.harms if harm.kind is EffectKind.RUNS_TWICE}
     removable = []
-    for workload, group in groups.by_workload.items() if left else ():
+    for workload, group in groups.by_workload.items():
         has_replicas = not workload.is_stateful_set and len(group.stored) > 1  # its pods already run side by side
         if str(workload) in at_risk and not has_replicas:
             continue

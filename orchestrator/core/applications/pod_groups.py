@@ -151,6 +151,17 @@ class PodGroups:
                 group.unknown.append(name)
 
     def _still_exists(self, name: str, uid: str, node: str) -> bool | None:
+        """Return whether a pod of the snapshot is still in the cluster, or None. The first row that fits decides.
+
+        the pod                                                        exists
+        runs on a host                                                 yes, if the snapshot binds it
+        was parked by an earlier restore                               no
+        cannot be looked up in any live objects                        no if its host has responded, or else unknown
+        has no logs on its host, and the live objects may lag          no
+        is deleted, replaced or evicted in the live objects            no
+        is on a silent host, and an earlier restore may have made it   unknown
+        is in the live objects                                         yes
+        """
         live = self._forecast_input.live
         if uid in self.running:
             return bool(node)  # a pod that was scheduled after the snapshot is scheduled again

@@ -93,6 +93,7 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
     changes = {
         "effects": (*risks, *applications.effects),
         "unknown": (*gaps, *applications.unknown),
+        "may_lack_workers": applications.may_lack_workers or unedited.may_lack_workers,
         "moved_disks": unedited.moved_disks,
     }
     return applications.model_copy(update=changes)

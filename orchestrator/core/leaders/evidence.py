@@ -129,6 +129,18 @@ class _Members:
     unready: Collection[str]
 
     def weigh(self, name: str) -> PostgresServer:
+        """Return an instance's server as it counts for finding the leader. The first row that fits decides.
+
+        the instance                                                       counts
+        is the record's leader                                             fully
+        has the volume of another database                                 not at all
+        runs                                                               fully
+        is stopped, and current objects agree with a running leader        not at all
+        is stopped, on a timeline that the record or a replica knows       fully
+        ... on another one; it was broken before, and the database works   not at all
+        ... on another one, and something speaks against it                only with its timeline
+        ... on another one                                                 fully
+        """
         server = self.servers[name]
         if name == self.record.leader:
             return server
@@ -199,23 +211,31 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
         actual = live.leader
     else:
         actual = _leader_on_hosts(live or restored, servers, restored.timeline)
-    if actual:
-        has_changed = actual != restored.leader
-    else:
-        is_promoted = 0 < restored.timeline < evidence.timeline_of(leader)
-        has_changed = is_promoted or (live is not None and live.leader not in ("", restored.leader))
-    state = LeaderState.UNKNOWN
-    if restored.leader and has_changed:
-        state = LeaderState.CHANGED
-    elif restored.leader and actual:
-        state = LeaderState.UNCHANGED
-    names = {"restored": restored.leader or None, "recorded": live.leader if live else None, "actual": actual}
     newest = live or restored
-    identity = {"is_standby": newest.is_standby, "system_id": newest.system_id or None}
-    return leader.model_copy(update={"state": state, **names, **identity})
+    changes = {
+        "state": _state(restored, live, actual, evidence.timeline_of(leader)),
+        "restored": restored.leader or None,
+        "recorded": live.leader if live else None,
+        "actual": actual,
+        "is_standby": newest.is_standby,
+        "system_id": newest.system_id or None,
+    }
+    return leader.model_copy(update=changes)
+
+
+def _state(restored: LeaderRecord, live: LeaderRecord | None, actual: str | None, timeline: int) -> LeaderState:
+    if not restored.leader:  # the snapshot was taken during an election
+        return LeaderState.UNKNOWN
+    if actual:
+        return LeaderState.UNCHANGED if actual == restored.leader else LeaderState.CHANGED
+    # The new leader is unknown, but a higher timeline or another name in the live record still shows a failover.
+    is_promoted = 0 < restored.timeline < timeline
+    has_other_name = live is not None and live.leader not in ("", restored.leader)
+    return LeaderState.CHANGED if is_promoted or has_other_name else LeaderState.UNKNOWN
 
 
 def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
+    """Return whether the record names a leader, and no other instance was promoted after it, or beside it."""
     own = servers.get(live.leader)
     timeline = max(live.timeline, own.timeline if own else 0)  # the record's timeline lags a promotion
     others = [server for name, server in servers.items() if server and name != live.leader]
@@ -226,6 +246,14 @@ def _is_credible(live: LeaderRecord, servers: _Servers) -> bool:
 
 
 def _leader_on_hosts(record: LeaderRecord, servers: _Servers, snapshot_timeline: int) -> str | None:
+    """Find the leader without current objects. Only an instance on the newest timeline can have the last writes.
+
+    on that timeline                                    the leader is
+    one server leads                                    that one
+    one former primary, and none can be hidden          that one
+    several of either                                   unknown
+    neither, and every other instance is still behind   the record's, unless it has become a replica
+    """
     timeline = max(_highest_timeline(servers), record.timeline)
     newest = {name: server for name, server in servers.items() if server and server.timeline == timeline}
     for role in (ServerRole.PRIMARY, ServerRole.SOURCE):

@@ -58,14 +58,22 @@ class LeaderPlanner:
 
     def add_to(self, forecast: ApplicationForecast) -> ApplicationForecast:
         failures = ForecastFailures()
-        parked = {pod.name: pod.node for pod in forecast.parking.pods} if forecast.parking else {}
-        parked |= dict.fromkeys(forecast.placement.written(WriteKind.REMOVE_POD) if forecast.placement else (), "")
-        planner = replace(self, parked=parked, left_nodes=forecast.left_nodes, live=forecast.live)
-        planner = replace(planner, is_live_outdated=forecast.is_live_outdated)
+        parked: dict[str, str] = {}
+        if forecast.parking:
+            parked |= {pod.name: pod.node for pod in forecast.parking.pods}
+        if forecast.placement:
+            parked |= dict.fromkeys(forecast.placement.written(WriteKind.REMOVE_POD), "")
+        planner = replace(
+            self,
+            parked=parked,
+            left_nodes=forecast.left_nodes,
+            live=forecast.live,
+            is_live_outdated=forecast.is_live_outdated,
+        )
         decided = []
         writes: list[ProtectiveWrite] = []
         for found in find_leaders(self.snapshot, failures):
-            leader = _with(found, obstacle="its objects cannot be read")
+            leader = _with(found, obstacle="its objects cannot be read")  # this stays if the decision fails
             with failures.examining(found.subject):
                 leader, own_writes = planner._for_database(found)._decide(found)
                 writes += own_writes
@@ -89,6 +97,7 @@ class LeaderPlanner:
         return pod is not None and "Ready" in true_conditions(pod)
 
     def _decide(self, found: Leader) -> _Protected:
+        """Rule out the leaders that need no edit or allow none. An ``obstacle`` says why a primary cannot be kept."""
         record = read_record(self.snapshot, found)
         leader = compare_leader(found, record, self.evidence)
         system = SYSTEMS[leader.system]
@@ -108,9 +117,12 @@ class LeaderPlanner:
             leader = _with(leader, state=LeaderState.CHANGED, obstacle=obstacle)
         if not any(f"{leader.namespace}/{name}" in self.snapshot.names("Pod") for name in leader.instances):
             return _with(leader, obstacle="it has no pods in the snapshot"), ()  # a fence could not be released
-        return self._edit(system, leader if leader.obstacle else self._with_obstacle(leader), record)
+        if leader.obstacle is None:
+            leader = self._with_obstacle(leader)
+        return self._edit(system, leader, record)
 
     def _edit(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
+        """Return the protected leader if its writes are possible and allowed, or else the leader as it was found."""
         protected, writes = self._protect(system, leader, record)
         if edits_encrypted_value(writes, self.snapshot, None):
             return _with(leader, obstacle="its objects are encrypted at rest"), ()
@@ -129,7 +141,7 @@ class LeaderPlanner:
         return leader, ()
 
     def _fence(self, leader: Leader, writes: Sequence[ProtectiveWrite]) -> _Protected:
-        if len(leader.instances) == 1:
+        if len(leader.instances) == 1:  # it has no replica that could be promoted
             return leader, ()
         if not leader.actual and self.evidence.is_disputed(leader):
             leader = _with(leader, is_disputed=True)
@@ -168,6 +180,7 @@ class LeaderPlanner:
         return leader
 
     def _protect(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
+        """Return the writes that a database needs, whether or not the copy may have them."""
         live = self._live_record(leader) if leader.recorded == leader.actual else None
         # If the leader does not return, Patroni promotes the snapshot's synchronous standby, which may lag.
         may_fail_over = bool(record.synchronous) and not self._pods_named(leader, leader.actual)
@@ -176,19 +189,26 @@ class LeaderPlanner:
             return _with(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
         writes: list[ProtectiveWrite] = []
         synchronous = live.synchronous if live else None
-        if leader.state is not LeaderState.UNCHANGED or (may_fail_over and synchronous != record.synchronous):
+        has_other_standby = may_fail_over and synchronous != record.synchronous
+        if leader.state is not LeaderState.UNCHANGED or has_other_standby:
             actual = LeaderRecord(leader.actual, self.evidence.timeline_of(leader), synchronous=synchronous)
             leader = _with(leader, action=LeaderAction.KEPT)
             writes += system.keep(self.snapshot, leader, actual)
-        is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
-        # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
-        is_free = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
-        must_restart = self._may_start_late(leader)
-        wants_delay = (is_free or must_restart) and self._can_start(system, leader)
-        if wants_delay and len(leader.instances) > 1 and not is_delayed:
+        if self._needs_delay(system, leader, record):
+            must_restart = self._may_start_late(leader)
             leader = _with(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
             writes.append(system.delay_failover(leader))
         return leader, writes
+
+    def _needs_delay(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> bool:
+        """Return whether a failover must wait, so that no replica is promoted before the primary's pod is ready."""
+        is_delayed = (record.failover_delay_s or 0) >= FAILOVER_DELAY_S
+        if is_delayed or len(leader.instances) <= 1:
+            return False
+        # Patroni's delay ends by itself, so it also covers a kept leader that is only slow to reach the API.
+        costs_nothing = leader.action is LeaderAction.KEPT and record.failover_delay_s is None
+        is_wanted = costs_nothing or self._may_start_late(leader)
+        return is_wanted and self._can_start(system, leader)
 
     def _is_in_snapshot(self, leader: Leader, instance: str) -> bool:
         """Return whether the restored objects will start an instance on the volume that it has."""
@@ -223,7 +243,14 @@ class LeaderPlanner:
         return system.recreates_pod_during_delay or not (is_terminating(pod) or has_ended(pod))
 
     def _may_start_late(self, leader: Leader) -> bool:
-        """Return whether a replica may be ready before the leader, and be promoted without its last writes."""
+        """Return whether a replica may be ready before the leader, and be promoted without its last writes.
+
+        the leader's pod                      may start late
+        is on no host that has responded      if the leader has changed, or a newer pod is ready elsewhere
+        was replaced, or is parked            yes
+        was not ready in the snapshot         if the leader has changed
+        is the snapshot's, and was ready      if its container or its server has stopped
+        """
         name = f"{leader.namespace}/{leader.actual}"
         on_hosts = self._pods_named(leader, leader.actual)
         has_changed = leader.state is not LeaderState.UNCHANGED
@@ -243,7 +270,9 @@ class LeaderPlanner:
         """Return whether the live objects show that a newer pod runs, on a host that the run cannot query."""
         pod = self.snapshot.get("Pod", name)
         live = self.live.get("Pod", name) if self.live else None
-        return bool(pod and live and live.metadata.uid != pod.metadata.uid and "Ready" in true_conditions(live))
+        if pod is None or live is None:
+            return False
+        return live.metadata.uid != pod.metadata.uid and "Ready" in true_conditions(live)
 
     def _pods_named(self, leader: Leader, instance: str | None) -> list[HostPod]:
         return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == instance]
@@ -289,17 +318,28 @@ def leaders_to_recheck(plan: Plan) -> list[Leader]:
     """Return the leaders for which a failover after the plan would make the plan unsafe."""
     if not plan.restores_snapshot:
         return []
-    databases = [leader for leader in plan.leaders if leader.is_database]
-    leaders = [leader for leader in databases if leader.recorded is not None or leader.actual]
-    leaders = [leader for leader in leaders if leader.action in (LeaderAction.NONE, LeaderAction.KEPT)]
-    if Check.LEADER_CHANGED in plan.overrides:
-        return [leader for leader in leaders if not (leader.obstacle or is_endangered(leader))]
+    has_override = Check.LEADER_CHANGED in plan.overrides
+    leaders = []
+    for leader in plan.leaders:
+        is_known = leader.recorded is not None or bool(leader.actual)
+        # A fenced or reverted database does not depend on which instance leads now.
+        depends_on_primary = leader.action in (LeaderAction.NONE, LeaderAction.KEPT)
+        if not (leader.is_database and is_known and depends_on_primary):
+            continue
+        cannot_be_kept = leader.obstacle is not None or is_endangered(leader)
+        if has_override and cannot_be_kept:  # the operator has accepted this database's risk
+            continue
+        leaders.append(leader)
     return leaders
 
 
 def changed_since_plan(leaders: Sequence[Leader], live: OutlineStore) -> list[Leader]:
-    records = {leader: read_record(live, leader) for leader in leaders}
-    return [leader for leader, record in records.items() if record and _has_changed(leader, record)]
+    changed = []
+    for leader in leaders:
+        record = read_record(live, leader)
+        if record and _has_changed(leader, record):
+            changed.append(leader)
+    return changed
 
 
 def _has_changed(leader: Leader, record: LeaderRecord) -> bool:

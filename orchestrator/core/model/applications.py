@@ -195,6 +195,7 @@ class Applications(Frozen):
         unaffected: The number of workloads in the snapshot for which no effect was found.
         silent_nodes: The Nodes whose hosts were not queried for their pods, or did not respond.
         unknown: What could not be examined, in sentences.
+        may_lack_workers: Whether workers may have joined since the snapshot, unseen by the plan.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
@@ -206,6 +207,7 @@ class Applications(Frozen):
     unaffected: int = 0
     silent_nodes: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
+    may_lack_workers: bool = False
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
     leaders: tuple[Leader, ...] | None = None

@@ -215,7 +215,7 @@ def check_lines(plan: Plan, listed: Collection[str] = (), served: ApiCheckResult
     texts = [f"{subject} (from the plan): {what}" for subject, what in effects_by_subject(shown).items()]
     if len(effects) > len(shown):
         texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
-    if plan.applications and UNSEEN_WORKERS in plan.applications.unknown:
+    if plan.applications and plan.applications.may_lack_workers:
         texts.append(UNSEEN_WORKERS)
     return tuple(("check", text) for text in texts)
 

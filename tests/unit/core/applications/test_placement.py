@@ -450,6 +450,7 @@ def test_without_live_objects_a_vanished_pod_may_be_on_an_unknown_worker():
     forecast, _ = restore(objects, None, pods_by_node={"w1": []}, listed_nodes=["w1"])
 
     assert UNSEEN_WORKERS in forecast.applications.unknown
+    assert forecast.applications.may_lack_workers
     assert EffectKind.RUNS_TWICE in kinds(forecast)
 
 
