@@ -84,12 +84,13 @@ def _input_without_live_objects(
     hosts_by_node = {host.node: host.name for host in cluster.inventory.hosts}
     inventory_nodes = [host.node for host in cluster.inventory.hosts]
     lost_nodes = {host.node for host in lost_hosts} | replaced_masters
-    restores_volumes = policies.volumes not in (None, Volumes.NONE)
+    restores_volumes = policies.volumes is not Volumes.NONE
     inherited = checked.predecessor.parking if checked.predecessor else Parking()
     return ForecastInput(
         snapshot=scan.outlines,
         now_s=now_s,
         pods_by_node=pods_by_node,
+        unstarted_pods=workloads.unstarted,
         disks_by_node=disks_by_node,
         snapshot_s=to_unix_time(taken_utc) if taken_utc else 0,
         workers=worker_nodes,
