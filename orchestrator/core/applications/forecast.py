@@ -45,6 +45,7 @@ from orchestrator.core.model.applications import (
     ProtectiveWrite,
     ReadyWorkload,
     RestoredObjects,
+    SecretWriters,
     WriteKind,
     describe_subject,
 )
@@ -101,7 +102,7 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
         failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
     alone = replace(forecast_input, failures=failures)
     harms: list[Harm] = []
-    writers: Collection[str] = ()
+    writers = SecretWriters()
     with failures.examining("PVs"):
         harms += volume_harms(alone)
     with failures.examining("Jobs and CronJobs"):
@@ -111,11 +112,22 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
     effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in harms])
     restored = _record(alone, writes, writers)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
-    applications = Applications(effects=tuple(effects), unknown=tuple(failures.lines), restored=restored)
+    applications = Applications(
+        effects=tuple(effects), unknown=tuple(failures.lines), may_lack_workers=True, restored=restored
+    )
     return ApplicationForecast(applications, known, tuple(writes), errors=tuple(failures.errors.values()))
 
 
 def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
+    """Return what the restore does, and the writes that prevent harm. Each stage depends on those before it.
+
+    1. Placement edits the snapshot, so that the Nodes and pods which stay cause no harm.
+    2. The harms are found. Their writes delete some pods, which then need no parking.
+    3. Parking is chosen. A parked pod needs no address, and is not stranded on a Node that has left.
+    4. The allowed writes are selected. A disk can be recorded only for a PV that they keep.
+
+    A stage that fails on an object adds a line to ``failures``, and the forecast goes on.
+    """
     failures = ForecastFailures()
     forecast_input = replace(forecast_input, failures=failures)
     with failures.examining("where the pods run"):
@@ -124,8 +136,8 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
         doubts = older_configuration(forecast_input, groups)
-    writers: Collection[str] = ()
-    with failures.examining("the roles of CronJobs"):
+    writers = SecretWriters()
+    with failures.examining("the roles of Jobs and CronJobs"):
         writers = secret_writers(forecast_input.snapshot)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
@@ -163,6 +175,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         ready_before=_ready_live_workloads(forecast_input, ready),
         silent_nodes=silent_nodes,
         unknown=(*_unknowns(forecast_input, groups, silent_nodes), *disks.unknowns(), *failures.lines),
+        may_lack_workers=forecast_input.live is None,
         moved_disks=tuple(disks.moved),
         unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
         restored=restored,
@@ -194,7 +207,7 @@ def _is_deferred(forecast_input: ForecastInput, write: ProtectiveWrite) -> bool:
 
 
 def _record(
-    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: Collection[str]
+    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: SecretWriters
 ) -> RestoredObjects | None:
     with forecast_input.failures.examining("Jobs and PVs after this plan"):
         return restored_objects(forecast_input.snapshot, writes, writers)
@@ -216,7 +229,7 @@ def _correct_addresses(
     return parking, unallocated
 
 
-def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: Collection[str]) -> list[Harm]:
+def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: SecretWriters) -> list[Harm]:
     generators = {
         "operators": operator_harms(forecast_input, groups),
         "PVs": volume_harms(forecast_input),
@@ -253,7 +266,14 @@ def _is_allowed(forecast_input: ForecastInput, harm: Harm) -> bool:
 
 
 def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list[Effect], list[ProtectiveWrite]]:
-    """Return the effects that remain, and the writes that prevent the others."""
+    """Return the effects that remain, and the writes that prevent the others.
+
+    the scope allows it   the harm's writes         written        the effect is listed
+    yes                   prevent it                all            no
+    yes                   only reduce it            all            yes
+    yes                   edit an encrypted value   its fallback   yes
+    no                    any                       none           yes
+    """
     effects: list[Effect] = []
     writes: list[ProtectiveWrite] = []
     for harm in harms:
@@ -266,8 +286,9 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
             writes += own_writes
             if is_preventable:
                 continue
-        effect = Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods)
-        effects.append(effect.model_copy(update={"is_preventable": is_preventable}))
+        effects.append(
+            Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods, is_preventable=is_preventable)
+        )
     return effects, list(dict.fromkeys(writes))
 
 

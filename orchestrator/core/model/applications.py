@@ -151,6 +151,18 @@ class MovedDisk(Frozen):
         return bool(self.unrecorded) and not self.stale
 
 
+class SecretWriters(Frozen):
+    """Those whose ServiceAccounts may write Secrets, as `NAMESPACE/NAME`. A restore reverts such work.
+
+    Attributes:
+        cron_jobs: These repeat their runs on purpose.
+        jobs: The unfinished Jobs. One that has completed since is suspended, unless a CronJob owns it.
+    """
+
+    cron_jobs: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
+
+
 class RestoredObjects(Frozen):
     """The state in which a run restores Jobs, CronJobs and PVs. Whatever differs from it has happened since.
 
@@ -158,7 +170,6 @@ class RestoredObjects(Frozen):
         jobs: The Jobs that will run, as `NAMESPACE/NAME`.
         suspended_jobs: The other unfinished Jobs.
         cron_jobs: For each CronJob that is not suspended, the Unix time up to which its runs count as done.
-        secret_writers: The CronJobs that repeat their runs on purpose, because they may write Secrets.
         retained_volumes: The PVs to which the run gives the reclaim policy `Retain`.
         free_volumes: The PVs that any PVC may bind.
     """
@@ -166,7 +177,7 @@ class RestoredObjects(Frozen):
     jobs: tuple[str, ...] = ()
     suspended_jobs: tuple[str, ...] = ()
     cron_jobs: dict[str, int] = Field(default_factory=dict)
-    secret_writers: tuple[str, ...] = ()
+    secret_writers: SecretWriters = SecretWriters()
     retained_volumes: tuple[str, ...] = ()
     free_volumes: tuple[str, ...] = ()
 
@@ -184,6 +195,7 @@ class Applications(Frozen):
         unaffected: The number of workloads in the snapshot for which no effect was found.
         silent_nodes: The Nodes whose hosts were not queried for their pods, or did not respond.
         unknown: What could not be examined, in sentences.
+        may_lack_workers: Whether workers may have joined since the snapshot, unseen by the plan.
         ready: The workloads that had ready pods in the snapshot.
         ready_before: The same for the live data, to which a rollback returns. None if it was not read.
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
@@ -195,6 +207,7 @@ class Applications(Frozen):
     unaffected: int = 0
     silent_nodes: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
+    may_lack_workers: bool = False
     ready: tuple[ReadyWorkload, ...] = ()
     ready_before: tuple[ReadyWorkload, ...] | None = None
     leaders: tuple[Leader, ...] | None = None
@@ -244,6 +257,18 @@ class WriteKind(StrEnum):
     MOVE_ENDPOINTS = "move-endpoints"
 
 
+class SuspensionCause(StrEnum):
+    """What has happened to a Job since the snapshot, so that the run suspends it."""
+
+    FAILED = "failed"
+    DELETED = "deleted"
+    PROGRESSED = "progressed"
+    VOLUMES_REVERTED = "volumes-reverted"
+    SECRETS_REVERTED = "secrets-reverted"
+    SUSPENDED = "suspended"
+    UNKNOWN = "unknown"
+
+
 class ProtectiveWrite(Frozen):
     """One edit of the restored data. Objects may contain secrets, so this only describes how to derive the value.
 
@@ -255,8 +280,9 @@ class ProtectiveWrite(Frozen):
             a new attachment as JSON, or the volume to add to or remove from a Node's status.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a PV would have without this write.
-        is_done: Whether the skipped run of a CronJob is known to have finished.
+        is_done: Whether the skipped run of a CronJob is known to have succeeded.
         outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
+        cause: Why a Job is suspended. Null for other writes, and before format 17.
         awaits_operator: Whether a Job stays suspended only because the run cannot tell if its work is done.
     """
 
@@ -267,6 +293,7 @@ class ProtectiveWrite(Frozen):
     old_policy: str = ""
     is_done: bool = False
     outline: str = ""
+    cause: SuspensionCause | None = None
     awaits_operator: bool = False
 
 
