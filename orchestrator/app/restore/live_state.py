@@ -75,8 +75,8 @@ async def _read_disk(
     request = checked.prepared.request
     if not (has_work_or_data(scan.outlines) or any(map(_has_work_or_data_on_host, pods))):
         return await read_from_disks(cluster, masters, scan.facts, timeouts.ADVICE_S, only_if_small=True)
-    if Purpose.ROLLBACK in request.purpose:  # it has a time limit of its own, and the hosts show the most
-        return await read_from_disks(cluster, masters, scan.facts, timeouts.OPTIONAL_COPY_S)
+    if Purpose.ROLLBACK in request.purpose:  # the hosts show the most, so leave time for the copy itself
+        return await read_from_disks(cluster, masters, scan.facts, timeouts.OPTIONAL_COPY_S / 2)
     # A member that hangs may have used up the time. A small file is still worth a try.
     left_s = max(timeouts.LIVE_OBJECTS_S - (cluster.clock.monotonic() - began_s), timeouts.ADVICE_S)
     if request.will_prompt and any(facts.volume.database_bytes > SMALL_DATABASE_BYTES for facts in masters):

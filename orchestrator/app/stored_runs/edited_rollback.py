@@ -287,10 +287,36 @@ async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, ma
         findings = tuple(apply_overrides(finding, request.overrides) for finding in unreadable)
         return replace(_unprotected(plain, Applications(), unreadable[0].what), findings=findings)
     forecast = await forecast_checked(checked, session)
-    effects = forecast.effects
-    if effects.parking is None:
+    if forecast.effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")
     is_small = checked.scan.facts.size_bytes <= max_bytes
+    chosen = await _choose_by_edits(request, need, checked, forecast, session, is_small=is_small)
+    if request.protects:
+        return chosen
+    # Without a fence, such a database gets a stale primary. As in a restore, that also needs the override.
+    stale = check_leaders(forecast.effects.applications.leaders or (), is_rollback=True, protects=False)
+    return replace(chosen, findings=tuple(apply_overrides(finding, request.overrides) for finding in stale))
+
+
+async def _choose_by_edits(
+    request: RollbackRequest,
+    need: CopyNeed,
+    checked: CheckedRestore,
+    forecast: RestoreForecast,
+    session: Session,
+    *,
+    is_small: bool,
+) -> ChosenRollback:
+    """Make the copy if it is worth its time. If it cannot be made, the plain rollback lists the risks.
+
+    the copy would edit          it is made
+    disks, PVs or primaries      always
+    only Jobs and CronJobs       if the database is small, and etcd has no v2 store
+    nothing but the revision     likewise, and only with a quorum
+    """
+    cluster = await session.cluster(needs=())
+    plain = request.plain
+    effects = forecast.effects
     if needs_copy(effects.writes) or holds_back_jobs(effects.writes):
         if needs_copy(effects.writes) or (is_small and not request.has_v2_store):
             chosen = await _plan_copy(request, checked, forecast, session)

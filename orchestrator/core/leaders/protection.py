@@ -290,11 +290,11 @@ def is_endangered(leader: Leader) -> bool:
     return has_changed and (leader.action is LeaderAction.NONE or leader.obstacle is not None)
 
 
-def check_leaders(leaders: Sequence[Leader], *, is_rollback: bool = False) -> Iterator[Finding]:
-    """Yield the blockers. A rollback is the way back, so only a fence that nobody expects can block it."""
+def check_leaders(leaders: Sequence[Leader], *, is_rollback: bool = False, protects: bool = True) -> Iterator[Finding]:
+    """Yield the blockers. A rollback is the way back, so a database that cannot even be fenced does not block it."""
     for leader in filter(is_endangered, leaders):
         is_fenced = leader.action is LeaderAction.FENCED
-        if is_rollback and not is_fenced:
+        if is_rollback and protects and not is_fenced:
             continue
         cure = "switch back first" if is_rollback else "use a later snapshot, or switch back first"
         outcome = "fences it" if is_fenced else "accepts the risk"

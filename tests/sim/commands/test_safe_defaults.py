@@ -189,6 +189,8 @@ async def test_a_rollback_fences_a_primary_that_it_cannot_keep_only_with_its_own
 
     with pytest.raises(RefusedError, match="--override leader-changed fences it"):
         await site.undo()
+    with pytest.raises(RefusedError, match="--override leader-changed accepts the risk"):
+        await site.undo(protects=False)
     preview = await site.undo(dry_run=True, overrides=["leader-changed"])
     completed = await site.undo(overrides=["leader-changed"])
 
