@@ -108,9 +108,6 @@ async def take_backup(request: BackupRequest, session: Session) -> BackupResult:
     if request.exposes_secrets and request.plaintext is Plaintext.REFUSED:
         raise exposure_refusal(request.destination, request.encryption_advice)
     async with open_backup_store(request.destination, private=bool(request.packing.recipients)) as (store, spool):
-        if request.exposes_secrets:
-            earlier = await _list_if_allowed(store, session.inventory.cluster)
-            refuse_after_encrypted(request.destination, earlier, request.encryption_advice)
         cluster = await session.cluster(needs=())
         run = new_run_id(cluster.clock)
         if isinstance(store, BackupDirectory):
@@ -158,6 +155,9 @@ async def back_up(cluster: Cluster, store: BackupStore, spool: Spool, run: str, 
             best.snapshot,
             kubernetes_versions=best.kubernetes_versions,
         )
+        if request.exposes_secrets:  # only the snapshot tells this cluster from another with its name
+            earlier = await _list_if_allowed(store, metadata.cluster)
+            refuse_after_encrypted(request.destination, earlier, metadata, request.encryption_advice)
         if request.packing != CodecOptions():
             cluster.reporter.note("compressing or encrypting the snapshot")
             metadata = metadata.model_copy(
