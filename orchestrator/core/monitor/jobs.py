@@ -17,6 +17,7 @@ from orchestrator.core.text import join_names, pluralize, truncate_list
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S, SCHEDULED_BACKUP_S
 
 _OWN_RECORDS_FORMAT = 5
+_STRICT_UPLOADS_FORMAT = 6
 
 
 def check_jobs(state: BackupState) -> Iterator[Problem]:
@@ -138,18 +139,26 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
         masters = pluralize(settings.master_count or 0, "master")
         what = f"the schedule is for {masters}, but is not installed on {join_names(lacking)}"
         yield Problem(Level.WARNING, "", what, renew(state))
-    older = [host for host, schedule in state.scheduled.items() if read_format(schedule.files) < _OWN_RECORDS_FORMAT]
-    older = [host for host in older if state.schedules[host].directory]  # otherwise only some of its files are left
+    older = _hosts_before_format(state, _OWN_RECORDS_FORMAT)
     if sharing := [host for host in older if _shares_directory(state, host)]:
         what = f"{join_names(sharing)} share one directory, and so their records and their --keep"
         yield Problem(Level.WARNING, "", what, renew(state))
     elif older:
         what = "the schedule is from an older release, and does not record its masters, its mount or holes in the WAL"
         yield Problem(Level.OK, "", what, renew(state))
+    elif settings.upload and _hosts_before_format(state, _STRICT_UPLOADS_FORMAT):
+        what = "the schedule is from an older release, which may call the uploads complete although some have failed"
+        yield Problem(Level.OK, "", what, renew(state))
     if refusal := find_ignored_refusal(settings.upload):
         yield Problem(Level.WARNING, "", refusal)
     elif redirect := find_ignored_redirect(settings.upload):
         yield Problem(Level.OK, "", redirect)
+
+
+def _hosts_before_format(state: BackupState, number: int) -> list[str]:
+    """Leave out a host without a directory: only some of its files are left, which may not show their format."""
+    whole = [schedule for schedule in state.scheduled.values() if schedule.directory]
+    return [schedule.host for schedule in whole if read_format(schedule.files) < number]
 
 
 def _shares_directory(state: BackupState, host: str) -> bool:

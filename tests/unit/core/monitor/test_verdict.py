@@ -41,6 +41,10 @@ OLDER = {
     for path, text in ON_TWO["master-2"].items()
     if not path.endswith(".json")
 }
+OLDER_UPLOADS = {
+    path: text.replace("# format: 6", "# format: 5")
+    for path, text in schedule_files(replace(ON_ONE, upload="store $NAME"))["master-1"].items()
+}
 NEXT_YEAR = NOW_S + 365 * 24 * HOUR
 SAVED = SecretsStatus(archive="a", is_uploaded=False, failure="", lacks=())
 DOWN = builders.masters()
@@ -180,6 +184,7 @@ CASES = [
     ),
     case("alarm that a restore clears", "ok", "alarm NOSPACE", BACK_UP, backups=[backup(alarms=("NOSPACE",))]),
     case("older", "ok", "older release", RENEW, ONE, replace(TWO, files=OLDER)),
+    case("older uploads", "ok", "may call the uploads complete", "--unencrypted", replace(ONE, files=OLDER_UPLOADS)),
     case(
         "older, shared",
         "warning",
