@@ -20,7 +20,13 @@ from orchestrator.app.sources.catalog import query_schedules
 from orchestrator.core.backups.cluster_schedule import installed_settings
 from orchestrator.core.backups.first_jobs import choose_first_jobs
 from orchestrator.core.backups.schedule_losses import check_omissions, refuse_unsafe_upload, suggest_keeping
-from orchestrator.core.backups.schedule_room import BackupDisk, check_room, read_disk, suggest_fewer
+from orchestrator.core.backups.schedule_room import (
+    BackupDisk,
+    check_room,
+    estimate_backup_bytes,
+    read_disk,
+    suggest_fewer,
+)
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import (
     ScheduleSettings,
@@ -205,9 +211,8 @@ async def _measure_disks(
     values = {"folder": settings.directory, "cluster": cluster.inventory.cluster}
     script = query_script("observe/backup_disk.sh", values)
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
-    # A new member's database is still small, and one without data has none.
-    database_bytes = max(facts.volume.database_bytes for facts in facts_by_host.values())
-    return {name: read_disk(output.text, database_bytes) for name, output in zip(names, outputs, strict=True)}
+    backup_bytes = estimate_backup_bytes(facts_by_host.values())
+    return {name: read_disk(output.text, backup_bytes) for name, output in zip(names, outputs, strict=True)}
 
 
 async def _render_files(
@@ -270,11 +275,10 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], settings: Sch
     values["secrets"] = "yes" if settings.with_secrets else ""
     script = query_script("backup/is_ready.sh", {**values, "recipients": settings.age_options})
     outputs = await asyncio.gather(*(cluster.query(name, script) for name in names))
-    reasons = {
-        name: printable(join_lines(output.text) or output.reason)
-        for name, output in zip(names, outputs, strict=True)
-        if output.failure or output.exit_code != 0
-    }
+    reasons = {}
+    for name, output in zip(names, outputs, strict=True):
+        if output.failure or output.exit_code != 0:
+            reasons[name] = printable(join_lines(output.text) or output.reason)
     if reasons:
         lines = [f"{hosts} cannot take these backups: {cause}" for cause, hosts in hosts_by_cause(reasons).items()]
         raise RefusedError("\n  ".join(lines))

@@ -56,13 +56,15 @@ def outdated_values(files: Mapping[str, str], current: Mapping[str, str]) -> set
 
 def schedule_options(cluster: str, settings: ScheduleSettings) -> dict[str, Change]:
     """Return the options of `backup schedule` that give these settings."""
+    has_own_folder = settings.directory != backup_directory(cluster, "")
+    verify = format_duration(settings.verify_s) if settings.verify_s else False
     return {
         "every": format_duration(settings.period_s),
         "on": str(settings.master_count or ""),
         "keep": str(settings.keep or ""),
         "keep_days": str(settings.keep_days or ""),
-        "folder": settings.directory != backup_directory(cluster, "") and settings.directory,
-        "verify": bool(settings.verify_s) and format_duration(settings.verify_s),
+        "folder": has_own_folder and settings.directory,
+        "verify": verify,
         "wal": settings.wal,
         "with_secrets": settings.with_secrets,
         "encrypt_to": settings.encrypt_to,

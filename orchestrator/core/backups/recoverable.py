@@ -48,4 +48,5 @@ def missing_keys(backup: StoredBackup, hosts: Collection[HostFacts]) -> list[str
         replaced.update(
             replaced_keys(backup.metadata.key_fingerprints, key_fingerprints(facts.member.trust.encryption))
         )
-    return [key for key in recorded if key in replaced or any(key not in keys for keys in configured)]
+    lacking = {key for keys in configured for key in recorded if key not in keys}
+    return [key for key in recorded if key in replaced | lacking]

@@ -45,8 +45,9 @@ def check_omissions(
 
 def _keeps_more_than_default(installed: ScheduleSettings, wanted: ScheduleSettings, stored_count: int) -> bool:
     """Count both the backups that it has, and those that it would have at the shorter of both periods."""
+    allows_more = installed.keep is None or installed.keep > DEFAULT_KEEP
     # An earlier, shorter period may have left more backups than the settings show.
-    if stored_count > DEFAULT_KEEP and installed.keep_days and not installed.keep:
+    if stored_count > DEFAULT_KEEP and installed.keep_days and allows_more:
         return True
     count = retained_count(replace(installed, period_s=min(installed.period_s, wanted.period_s)))
     return count is not None and count > DEFAULT_KEEP

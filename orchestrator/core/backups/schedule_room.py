@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from orchestrator.core.backups.schedules import DEFAULT_KEEP, FREE_DISK_PERCENT, ScheduleSettings
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
@@ -20,8 +21,8 @@ class BackupDisk:
 
     Attributes:
         stored_bytes: The size of the cluster's backups that are there already.
-        backup_bytes: The size of one backup, which is that of etcd's database.
-        stored_count: The number of those that are there already.
+        backup_bytes: The size of one backup.
+        stored_count: The number of backups that are there already.
     """
 
     device: str
@@ -40,16 +41,25 @@ class BackupDisk:
         return ":/" in self.device or self.device.startswith("//")
 
 
-def read_disk(output: str, database_bytes: int) -> BackupDisk | None:
+def estimate_backup_bytes(hosts: Collection[HostFacts]) -> int:
+    """Return the size of the largest member's snapshot: a new member's is still small, and one without data has none.
+
+    etcd grows its file in steps of 16 MiB, so the file of a small cluster is several times as large as its snapshot.
+    """
+    reported = [facts.member.live.snapshot_bytes for facts in hosts if facts.member.live]
+    return max(reported, default=0) or max(facts.volume.database_bytes for facts in hosts)
+
+
+def read_disk(output: str, backup_bytes: int) -> BackupDisk | None:
     """Parse the output of ``templates/host/observe/backup_disk.sh``. Return None if a size is unknown."""
     facts = parse_facts(output)
     sizes_kib = [to_int(word) for word in facts.get("sizes", "").split()]
-    if len(sizes_kib) != 3 or not sizes_kib[0] or not database_bytes:
+    if len(sizes_kib) != 3 or not sizes_kib[0] or not backup_bytes:
         return None
     total_kib, _, free_kib = sizes_kib
     stored = [to_int(size) for size in facts.get("backups", "").split()]
     device = facts.get("device", "").strip()
-    return BackupDisk(device, total_kib * 1024, free_kib * 1024, sum(stored), database_bytes, len(stored))
+    return BackupDisk(device, total_kib * 1024, free_kib * 1024, sum(stored), backup_bytes, len(stored))
 
 
 def retained_count(settings: ScheduleSettings) -> int | None:

@@ -47,7 +47,10 @@ _SENDING_CURL = re.compile(r" (-[a-zA-Z46#]*T|--upload-file )|@|\$\{?FILE\b")
 _STATUS_TEST = re.compile(r"%\{(http|response)_code\}.*(\be?grep |\btest |\[ |\bcase | = | == | -eq |\bawk )")
 _STATUS_EXAMPLE = """curl -sS -o /dev/null -w "%{http_code}" -T "$FILE" "https://HOST/$NAME" | grep -q ^2"""
 _WRAPPERS = frozenset(
-    ("sudo", "doas", "runuser", "env", "exec", "command", "nice", "ionice", "timeout", "time", "flock", "sshpass")
+    (
+        *("sudo", "doas", "runuser", "env", "exec", "command", "xargs", "nohup", "setsid", "stdbuf"),
+        *("nice", "ionice", "trickle", "timeout", "time", "flock", "sshpass", "proxychains", "proxychains4"),
+    )
 )
 """The programs that start the program in one of their arguments."""
 _KEYWORDS = frozenset(("if", "then", "else", "do", "while", "until", "!", "{", "("))

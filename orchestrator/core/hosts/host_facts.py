@@ -100,6 +100,7 @@ class LiveMember:
         lacks_gateway: Whether its HTTP gateway is known to be off or broken.
         ids: The id of each member, by ``member_key``.
         alarms: The active alarms, such as NOSPACE; None if they could not be read.
+        snapshot_bytes: The size of its database, and so of a snapshot. The file is up to 16 MiB larger.
         used_bytes: The size of its database without the free pages.
         client_urls: One client URL of each member of its cluster.
         lacks_kube_system: Whether it has responded that there is no such namespace.
@@ -121,6 +122,7 @@ class LiveMember:
     lacks_gateway: bool = False
     ids: dict[str, str] = field(default_factory=dict)
     alarms: tuple[str, ...] | None = ()
+    snapshot_bytes: int = 0
     used_bytes: int = 0
     client_urls: tuple[str, ...] = ()
     lacks_kube_system: bool = False

@@ -38,6 +38,7 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
     peer, version, health = (
         parse_http(facts.get(name, "")) for name in ("peer_members", "peer_version", "client_health")
     )
+    status = _status(facts)
     try:
         members = _by_key(parse_members(peer.body))
         live = LiveMember(
@@ -54,7 +55,8 @@ def parse_live_member(facts: dict[str, str]) -> LiveMember | None:
             clients=tuple(filter(None, map(parse_address, facts.get("client_connections", "").split()))),
             client_urls=tuple(member.client_urls[0] for member in members.values() if member.client_urls),
             alarms=_alarms(facts),
-            used_bytes=status.used_bytes if (status := _status(facts)) else 0,
+            snapshot_bytes=status.size_bytes if status else 0,
+            used_bytes=status.used_bytes if status else 0,
         )
     except ResponseError:
         return None

@@ -14,9 +14,10 @@ from orchestrator.core.backups.cluster_schedule import find_missing_schedule, in
 from orchestrator.core.backups.first_jobs import choose_first_jobs
 from orchestrator.core.backups.installed import read_format, read_settings, suggest_renewal
 from orchestrator.core.backups.schedule_losses import check_omissions, refuse_unsafe_upload, suggest_keeping
-from orchestrator.core.backups.schedule_room import BackupDisk, check_room, suggest_fewer
+from orchestrator.core.backups.schedule_room import BackupDisk, check_room, estimate_backup_bytes, suggest_fewer
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import ScheduleSettings, scheduled_jobs, timer_period
+from orchestrator.core.hosts.host_facts import LiveMember
 from orchestrator.errors import RefusedError
 from tests.support import builders
 from tests.unit.core.backups.sample_schedule import DIRECTORY, ON_ONE, schedule_files
@@ -77,8 +78,9 @@ def test_only_an_omission_that_loses_data_is_refused(installed, options, lost):
 
 
 @pytest.mark.parametrize(("stored_count", "is_refused"), [(28, False), (29, True)])
-def test_backups_from_an_earlier_period_count(stored_count, is_refused):
-    installed, _ = parse("--every 1d --keep-days 7")
+@pytest.mark.parametrize("keep", ["", "--keep 100"])
+def test_backups_from_an_earlier_period_count(keep, stored_count, is_refused):
+    installed, _ = parse(f"--every 1d --keep-days 7 {keep}")
     assert any(check_omissions(installed, *parse("--every 1d"), stored_count)) == is_refused
 
 
@@ -157,6 +159,15 @@ def test_retention_must_leave_room(installed, options, free_gib, device, severit
     if severity == "block" and (step := suggest_fewer(disks)):
         fewer = render_after(f"backup schedule -i c.yml {options}")(step).partition("c.yml")[2]
         assert not list(check_room(None, parse(fewer)[0], disks))
+
+
+@pytest.mark.parametrize(("reported", "expected"), [((3, 5), 5), ((0, 0), 17), ((), 17)])
+def test_backup_is_as_large_as_the_database_and_not_its_file(reported, expected):
+    down = builders.masters()["master-1"]
+    down = replace(down, volume=replace(down.volume, database_bytes=17))
+    members = [LiveMember("3.5.16", "1", {}, 1, has_quorum=True, snapshot_bytes=size) for size in reported]
+    hosts = [down, *(builders.altered(down, live=live) for live in members)]
+    assert estimate_backup_bytes(hosts) == expected
 
 
 def test_unknown_room_is_a_warning():

@@ -100,6 +100,7 @@ def test_text_nagios_and_metrics_agree(records: str, units: dict[str, str], word
         ('curl -w "%{http_code}" -T "$FILE" https://vault/', "refuses"),
         ("curl -ofile --data-binary @$NAME https://vault/", "refuses"),
         ('HOME=/x timeout 60 curl -T "$FILE" https://vault/', "refuses"),
+        ('trickle -u 500 curl -T "$FILE" https://vault/', "refuses"),
         ("""sh -c 'curl -T "$FILE" https://vault/'""", "refuses"),
         ('echo "put $FILE" | sftp vault', "refuses"),
         ('echo "put $FILE" | sftp -oPubkeyAuthentication=yes vault', "refuses"),
