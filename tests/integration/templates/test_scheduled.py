@@ -19,6 +19,7 @@ from harness.kubernetes_objects import object_bytes, pod_bytes
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.core.backups.catalog import FileFingerprint, ScheduledBackupMetadata
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import backups, read_metadata, read_status, run, script, write_backup
 from tests.support import builders
@@ -93,6 +94,7 @@ def test_metadata_matches_that_of_a_laptop_backup(host: FakeHost, snapshot: Path
         assert run(host, path) == 0
     (name,) = backups(host)
     taken_at = datetime.strptime(name, "prod-1-%Y%m%dt%H%M%Sz.db").strftime("%Y-%m-%dT%H:%M:%SZ")
+    fingerprint = sha256(f"{SECRET}\n".encode()).hexdigest()[:12]
     assert read_metadata(host) == ScheduledBackupMetadata(
         cluster="prod-1",
         taken_at_utc=taken_at,
@@ -102,6 +104,7 @@ def test_metadata_matches_that_of_a_laptop_backup(host: FakeHost, snapshot: Path
         cluster_id=cluster_id,
         shared_files={str(file): sha256(file.read_bytes()).hexdigest() for file in (key, config)},
         encryption_keys=("aescbc key2", "aescbc key1", "identity"),
+        key_fingerprints=tuple(KeyFingerprint(key=f"aescbc key{number}", fingerprint=fingerprint) for number in (2, 1)),
         kube_system_uid=UID,
         kubernetes_versions=("1.33.4", "1.34.3"),
         snapshot=FileFingerprint(size_bytes=snapshot.stat().st_size, sha256=sha256(snapshot.read_bytes()).hexdigest()),
