@@ -47,7 +47,8 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
 
     succeeds("backup", "--to", work / "backups")
     succeeds("backup", "schedule", "--confirm", "lab", "--folder", BACKUPS, "--wal")
-    lab.exec("master-1", ["systemctl", "start", "orchestrator-backup-lab"])
+    if not lab.succeeds("master-1", ["sh", "-c", f"ls {BACKUPS}/*.db"]):  # Since 0.13.0, the installation takes it.
+        lab.exec("master-1", ["systemctl", "start", "orchestrator-backup-lab"])
     lab.put(ARCHIVED_KEY, ARCHIVED_VALUE)
     for _ in range(50):  # only a full segment of 64 MB is archived
         lab.put("/registry/ballast", "x" * 1_400_000)
