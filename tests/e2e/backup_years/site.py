@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import json
-import os
 import re
 import subprocess
 import time
@@ -12,6 +11,7 @@ from contextlib import contextmanager
 
 from harness.kubernetes_objects import object_bytes
 from tests.e2e.manual_restores.layouts import as_kubeadm, speed_up_standins
+from tests.support.encryption import encrypt
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
 from tools.demo.hosts import BIN_DIRECTORY, NamespaceSite, host_path
@@ -20,6 +20,7 @@ MANIFESTS = "/etc/kubernetes/manifests"
 ENCRYPTION = "/etc/kubernetes/pki/encryption.yaml"
 SHARE = "/var/share"
 SECRET = "/registry/secrets/default/password"
+KEY = bytes(32)
 UPLOAD = 'test ! -e /root/vault-is-down; test ! -e "/root/vault/$NAME"; install -D "$FILE" "/root/vault/$NAME"'
 """A destination that allows only new files."""
 
@@ -100,14 +101,15 @@ class Site:
         manifest.write_text(re.sub(old, new, manifest.read_text()))
 
     def configure_keys(self):
-        secret = base64.b64encode(bytes(32)).decode()
+        secret = base64.b64encode(KEY).decode()
         keys = [{"name": name, "secret": secret} for name in self.keys]
         rules = [{"resources": ["secrets"], "providers": [{"aescbc": {"keys": keys}}]}]
         for host in self.masters:
             self.path(host, ENCRYPTION).write_text(json.dumps({"kind": "EncryptionConfiguration", "resources": rules}))
 
     def rewrite_secrets(self):
-        self.put({SECRET: f"k8s:enc:aescbc:v1:{self.keys[0]}:".encode() + os.urandom(48)})
+        plain = object_bytes("v1", "Secret", "default", "password", str(uuid.uuid4()))
+        self.put({SECRET: encrypt(SECRET.encode(), plain, KEY, name=self.keys[0])})
 
     def put(self, pairs):
         self.cluster.member(self.masters[2]).put(pairs)
