@@ -7,6 +7,7 @@ from pathlib import Path
 
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.app.session.authorities import compare_ca
 from orchestrator.app.session.checking import run_preflight
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.key_trial import EncryptedValues
@@ -72,8 +73,9 @@ async def _check_against_masters(source: ReadableSnapshot, whole: Cluster) -> It
         all_must_answer=False,
     )
     observation = preflight.observation
-    found = (*preflight.findings, *await check_objects(cluster, scan, observation.facts_by_host))
-    findings = list(about_the_backup(found, observation.facts_by_host))
+    other_ca = await compare_ca(cluster, scan.outlines, observation.facts_by_host)
+    objects = await check_objects(cluster, scan, observation.facts_by_host)
+    findings = list(about_the_backup((*preflight.findings, *other_ca, *objects), observation.facts_by_host))
     for host in cluster.inventory.hosts_to_stop:
         if host.name not in observation.facts_by_host:
             what = f"{_UNCHECKED}: the host could not be examined"

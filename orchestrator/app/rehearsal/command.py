@@ -15,9 +15,8 @@ from orchestrator.app.rehearsal.local import rehearse_with_binaries
 from orchestrator.app.rehearsal.on_host import rehearse_on_host
 from orchestrator.app.runs.reports import write_rehearsal_report
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.encryption_keys import read_local_keys
+from orchestrator.app.session.encryption_keys import read_local_keys, read_unlogged_keys
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
-from orchestrator.app.session.master_keys import read_unlogged_keys
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot

@@ -130,7 +130,9 @@ async def _add_live_objects(
         if _needs_keys(scan, live):
             from orchestrator.app.session.encryption_keys import collect_master_keys
 
-            scan.outlines.decrypt = (await collect_master_keys(cluster)).decrypt
+            found = await collect_master_keys(cluster, avoids_sudo_log=True)  # they only refine a sentence
+            if found.keys:
+                scan.outlines.decrypt = found.decrypt
         live.decrypt = scan.outlines.decrypt
     forecast_input = replace(
         forecast_input,

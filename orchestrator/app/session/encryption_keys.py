@@ -11,7 +11,7 @@ from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys, parse
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.session.sudo_log import may_log_output, warn_of_sudo_log
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import group_reasons
@@ -36,11 +36,17 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
     if file.host not in cluster.connections.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
     await warn_of_sudo_log(cluster, file.host)
-    return await download_keys(cluster, file)
+    return await _download_keys(cluster, file)
 
 
-async def download_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
-    """Read the keys without looking at sudo's log first. Raises UsageError."""
+async def read_unlogged_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
+    """Read keys that the operator has not asked for, and that must not leave a trace. Raises UsageError."""
+    if await may_log_output(cluster, file.host):
+        raise UsageError(f"sudo on {file.host} may log them")
+    return await _download_keys(cluster, file)
+
+
+async def _download_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
     output = await cluster.query(
         file.host, Script(file="recover/keys.sh", values={"file": file.path}, timeout_s=API_REQUEST_S)
     )
@@ -49,7 +55,7 @@ async def download_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
     return parse_keys(output.text.encode(), str(file))
 
 
-async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
+async def collect_master_keys(cluster: Cluster, *, avoids_sudo_log: bool = False) -> EncryptionKeys:
     """Collect the keys of all API servers, because their configurations differ during a key rotation.
 
     If no key is found, return an empty key set that records the reason.
@@ -61,10 +67,11 @@ async def collect_master_keys(cluster: Cluster) -> EncryptionKeys:
         with suppress(UsageError):  # a file that only mentions such a configuration
             key_sets.append(parse_keys(configuration, "the archive"))
     faults = group_reasons(observation.reasons)
+    read = read_unlogged_keys if avoids_sudo_log else read_remote_keys
     for name, facts in observation.facts_by_host.items():
         if facts.api.encryption:
             try:
-                key_sets.append(await read_remote_keys(cluster, HostLocation(name, facts.api.encryption)))
+                key_sets.append(await read(cluster, HostLocation(name, facts.api.encryption)))
             except UsageError as error:
                 faults.append(error.message)
     if keys := tuple(dict.fromkeys(key for key_set in key_sets for key in key_set.keys)):

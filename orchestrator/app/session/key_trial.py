@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from orchestrator.adapters.objects.at_rest import EncryptionKey, EncryptionKeys, find_fault, parse_keys
-from orchestrator.core.checks.key_trial import UnreadableObject, check_archived_keys, untried_kms
+from orchestrator.core.checks.key_trial import KeyFault, UnreadableObject, check_archived_keys, untried_kms
 from orchestrator.core.hosts.encryption import covering
 from orchestrator.core.model.finding import Finding
 from orchestrator.etcd.keyspace import Keyspace
@@ -56,14 +57,24 @@ class EncryptedValues:
         return self._results[keys]
 
     def _try(self, keys: tuple[EncryptionKey, ...]) -> Iterator[UnreadableObject]:
-        keys_by_resource: dict[str, list[EncryptionKey]] = {}
+        keys_by_resource: dict[str, tuple[EncryptionKey, ...]] = {}
+        unreadable = []
+        decrypted = set()
         for path, pair in self._pairs.items():
             resource = parse_key(self._prefix, path).resource
             if resource not in keys_by_resource:
-                keys_by_resource[resource] = covering(keys, resource)
+                keys_by_resource[resource] = tuple(covering(keys, resource))
             value = read_value(pair)
+            name = " ".join(encryption_key_name(value) or ())
             if fault := find_fault(keys_by_resource[resource], value, path):
-                yield UnreadableObject(path, " ".join(encryption_key_name(value) or ()), fault)
+                unreadable.append(UnreadableObject(path, resource, name, fault))
+            else:
+                decrypted.add((resource, name))
+        # Two rules may have different keys of one name.
+        working = {(keys_by_resource[resource], name) for resource, name in decrypted}
+        for each in unreadable:
+            key_works = (keys_by_resource[each.resource], each.key) in working
+            yield replace(each, is_stray=key_works and each.fault is KeyFault.REPLACED)
 
 
 def try_archived_keys(values: EncryptedValues, host: str, configuration: bytes, path: str) -> Iterator[Finding]:

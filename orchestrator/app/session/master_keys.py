@@ -5,23 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable, Sequence
 
-from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.encryption_keys import download_keys
+from orchestrator.app.session.encryption_keys import read_unlogged_keys
 from orchestrator.app.session.key_trial import EncryptedValues
-from orchestrator.app.session.sudo_log import may_log_output
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.key_trial import check_readable, untried_keys, untried_kms
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.errors import UsageError
-
-
-async def read_unlogged_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
-    """Read keys that the operator has not asked for, and that must not leave a trace. Raises UsageError."""
-    if await may_log_output(cluster, file.host):
-        raise UsageError(f"sudo on {file.host} may log them")
-    return await download_keys(cluster, file)
 
 
 async def try_master_keys(
@@ -63,6 +54,8 @@ async def _try_keys(cluster: Cluster, values: EncryptedValues, name: str, group:
         unreadable = values.unreadable_with(keys)
         findings: list[Finding] = []
         for facts in group:
-            findings += check_readable(facts.host, name, unreadable)
+            # A host's summary of a configuration with YAML aliases is incomplete.
+            are_names_checked = facts.member.trust.encryption is not None
+            findings += check_readable(facts.host, name, unreadable, are_names_checked=are_names_checked)
         return findings
     return untried

@@ -18,7 +18,7 @@ async def check_objects(
     """Check that the API servers would find objects, and could decrypt them. Findings call the data ``name``."""
     hosts = [facts_by_host[host.name] for host in cluster.inventory.hosts_to_stop if host.name in facts_by_host]
     findings: list[Finding] = []
-    if any(facts.api.is_installed for facts in hosts):
+    if any(map(_serves_kubernetes, hosts)):
         findings += check_has_objects(scan.contents)
     if scan.contents.encryption:  # otherwise the keys stay on the masters, and the ciphers are not loaded
         from orchestrator.app.session.key_trial import EncryptedValues
@@ -28,3 +28,9 @@ async def check_objects(
         values = EncryptedValues.of(scan.parsed.keys, scan.contents.prefix)
         findings += await try_master_keys(cluster, values, name, hosts)
     return findings
+
+
+def _serves_kubernetes(facts: HostFacts) -> bool:
+    """The inventory of an external etcd need not list its API servers."""
+    live = facts.member.live
+    return facts.api.is_installed or bool(live and live.kube_system_uid)

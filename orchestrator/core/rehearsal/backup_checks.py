@@ -19,6 +19,7 @@ _ABOUT_THE_BACKUP = frozenset(
         Check.KUBERNETES_VERSION,
         Check.NEWER_VERSION,
         Check.NO_QUORUM,
+        Check.OTHER_CA,
         Check.OTHER_CLUSTER,
         Check.OTHER_FACTS,
         Check.QUOTA,

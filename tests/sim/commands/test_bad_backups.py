@@ -80,6 +80,18 @@ def test_both_refuse_a_bad_backup_for_the_same_reason(backup, keys, words):
     simulate(story)
 
 
+def test_both_refuse_a_retired_key_if_only_the_laptop_understands_the_configuration():
+    async def story(site):
+        write_backup(site, ENCRYPTED)
+        give_keys(site, rule(NEW_KEY, name="key2"))
+        site.facts.update(trust=Trust(encryption=None))  # as with YAML aliases
+        with pytest.raises(RefusedError, match="lacks the key aescbc key1"):
+            await site.save_plan()
+        assert blockers(await rehearse(site))
+
+    simulate(story)
+
+
 def test_both_accept_the_backup_once_both_keys_are_listed():
     async def story(site):
         write_backup(site, ENCRYPTED)
@@ -119,6 +131,19 @@ def test_what_cannot_be_tried_is_unknown_and_does_not_block(obstacle):
             (finding,) = (each for each in findings if each.name == "encryption-key")
             assert not finding.checked
             assert obstacle in finding.what
+        assert not senders
+
+    simulate(story)
+
+
+def test_keys_do_not_pass_through_a_logging_sudo_to_compare_a_changed_secret():
+    async def story(site):
+        site.store.write({SECRET: encrypt(SECRET, b"k8s\0", OLD_KEY)})
+        await site.back_up()
+        site.store.write({SECRET: encrypt(SECRET, b"k8s\0changed", OLD_KEY)})
+        senders = give_keys(site, rule(OLD_KEY))
+        print_on_hosts(site, "observe/sudo.sh", facts_text({"sudo_rules": "log_output"}))
+        await site.save_plan()
         assert not senders
 
     simulate(story)

@@ -7,6 +7,7 @@ import pytest
 from orchestrator.adapters.objects.at_rest import parse_keys
 from orchestrator.app.session.key_trial import EncryptedValues
 from orchestrator.core.checks.key_trial import KeyFault, check_readable, check_stays_readable
+from orchestrator.core.model.finding import Severity
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 
 VALUE_FIELD = b"\x2a"
@@ -46,6 +47,21 @@ def test_key_counts_only_for_the_resources_of_its_rule():
     values = stored({"/registry/secrets/shop/a": OLD_KEY, "/registry/configmaps/shop/a": NEW_KEY})
     assert not unreadable(values, rule(OLD_KEY), rule(NEW_KEY, resource="*.*"))
     assert len(unreadable(values, rule(NEW_KEY), rule(OLD_KEY, resource="*.*"))) == 2
+
+
+@pytest.mark.parametrize(
+    ("stray", "rules", "severity", "words"),
+    [
+        ("a.io/widgets/shop/b", [rule(NEW_KEY, resource="*.*")], Severity.WARN, "stay unreadable"),
+        ("secrets/shop/b", [rule(NEW_KEY, resource="*.*")], Severity.BLOCK, "if that key is lost"),
+        ("a.io/widgets/shop/b", [rule(NEW_KEY), rule(b"x" * 32, resource="*.a.io")], Severity.BLOCK, "list two keys"),
+    ],
+)
+def test_object_that_was_unreadable_already_blocks_only_if_an_api_server_needs_it(stray, rules, severity, words):
+    values = stored({"/registry/secrets/shop/a": NEW_KEY, f"/registry/{stray}": OLD_KEY})
+    (finding,) = check_readable("master-1", "the snapshot", unreadable(values, *rules))
+    assert finding.severity is severity
+    assert words in finding.remedy
 
 
 def test_objects_of_another_cluster_in_the_same_etcd_are_not_tried():
