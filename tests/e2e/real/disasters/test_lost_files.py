@@ -94,25 +94,29 @@ def follow_next(operator: Operator, identity: Path) -> None:
         on_hosts, _, command = line.partition("orchestrator ")
         if on_hosts:
             run(["sh", "-c", on_hosts.rstrip(" &")], within_s=HEALS_WITHIN_S)
-        arguments = shlex.split(command) or check
+        arguments = shlex.split(command)
+        if not arguments or arguments[0] == "backup":  # it is suggested whenever nothing is known to be wrong
+            arguments = check
     pytest.fail(f"not healthy after {HEALS_WITHIN_S} s: {ended}")
 
 
-def test_next_leads_from_lost_files_to_a_healthy_cluster(scene: Scene, laptop: Laptop, identity: Path) -> None:
+@pytest.mark.parametrize("count", [1, 2, 3])
+def test_next_leads_from_lost_files_to_a_healthy_cluster(
+    scene: Scene, laptop: Laptop, identity: Path, count: int
+) -> None:
     real = scene.real
     masters = [host.name for host in real.hosts.masters]
     operator = Operator(real, laptop)
-    for count in (1, 2, 3):
-        random = Random(f"{os.environ.get('SEED', '1')}/{count}")
-        each(masters, lambda host: real.machines.exec(host, ["kubeadm", "certs", "renew", "all"]))
-        operator.write()
-        broken = random.sample(masters, count)
-        untouched = {host: hash_files(real, host) for host in masters if host not in broken}
-        for host in broken:
-            damage = generate_damage(random)
-            log_progress(f"on {host}: {damage.replace(_RESTART, 'restart')}")
-            real.machines.shell(host, f"cd {ROOT}; {damage}")
-        follow_next(operator, identity)
-        operator.assert_recovered()
-        assert {host: hash_files(real, host) for host in untouched} == untouched
+    random = Random(f"{os.environ.get('SEED', '1')}/{count}")
+    each(masters, lambda host: real.machines.exec(host, ["kubeadm", "certs", "renew", "all"]))
+    operator.write()
+    broken = random.sample(masters, count)
+    untouched = {host: hash_files(real, host) for host in masters if host not in broken}
+    for host in broken:
+        damage = generate_damage(random)
+        log_progress(f"on {host}: {damage.replace(_RESTART, 'restart')}")
+        real.machines.shell(host, f"cd {ROOT}; {damage}")
+    follow_next(operator, identity)
+    operator.assert_recovered()
+    assert {host: hash_files(real, host) for host in untouched} == untouched
     scene.assert_as_before()
