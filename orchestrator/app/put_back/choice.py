@@ -50,7 +50,8 @@ class DamagedCluster:
 
     async def choose_files(self, archive: Archive, *, reverts_all: bool = False) -> dict[str, ChosenFiles]:
         chosen = {}
-        for compared in await compare_hosts(self.cluster, archive, archive.files):
+        faulty = {fault.host: fault.paths for fault in self.state.file_faults}
+        for compared in await compare_hosts(self.cluster, archive, archive.files, faulty):
             host = compared.host
             archived = self._read_archived(archive, compared)
             current_data = await self._find_current_data(host.name, archived)
@@ -69,11 +70,14 @@ class DamagedCluster:
     def _read_archived(self, archive: Archive, compared: ComparedHost) -> ArchivedFiles:
         tree = FileTree(compared.files)
         pods = {}
+        certificates = set()
         expired = set()
         shared = set(archive.about.shared_files)
         shared.update(path for facts in self.facts_by_host.values() for path in facts.api.shared_files)
         for file in compared.files:
             certificate = read_certificate(tree, file.path, self.state.now_s)
+            if certificate and certificate.state != "unread":
+                certificates.add(file.path)
             if certificate and certificate.state == "expired":
                 expired.add(file.path)
             if has_encryption_keys(file):
@@ -81,7 +85,7 @@ class DamagedCluster:
             if is_manifest(file.path, compared.host.paths.manifests):
                 with suppress(ManifestError):
                     pods[file.path] = read_static_pod(file.path, tree.text(file.path), tree.texts())
-        return ArchivedFiles(compared.files, pods, frozenset(expired), frozenset(shared))
+        return ArchivedFiles(compared.files, pods, frozenset(expired), frozenset(shared), frozenset(certificates))
 
     def _damage(self, host: str) -> Damage:
         state = self.state
@@ -107,14 +111,19 @@ class DamagedCluster:
         written_s = {path: int(time) for time, path in _DATA_TIME.findall(output.text)}
         return choose_current_data(written_s, pod.data, usual)
 
+    def _serves_api(self, host: str) -> bool:
+        servers = [service for service in self.state.services if service.kind is ServiceKind.API_SERVER]
+        return any(server.works for server in servers if server.host == host)
+
     def _intact_files(self, host: str) -> dict[str, str]:
         facts = self.facts_by_host[host]
         if any(member.host == host and member.data is Data.FOREIGN for member in self.state.members):
             return {}
         unusable = set(self._damage(host).paths)
-        if facts.member.trust.encryption is None and any(
-            facts.api.encryption in each.paths for each in self.state.file_faults
-        ):
+        is_broken_elsewhere = any(facts.api.encryption in fault.paths for fault in self.state.file_faults)
+        if not self._serves_api(host):  # nothing shows that its keys are the right ones
+            unusable.add(facts.api.encryption)
+        elif facts.member.trust.encryption is None and is_broken_elsewhere:
             unusable.add(facts.api.encryption)  # its API server has only not read the broken file yet
         hashes = {**facts.member.trust.files, **facts.needs.hashes}
         return {path: digest for path, digest in hashes.items() if digest != NO_HASH and path not in unusable}

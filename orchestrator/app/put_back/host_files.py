@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
 from orchestrator.adapters.stores.archive import write_host_archive
@@ -67,14 +67,21 @@ def require_own_archive(cluster: Cluster, archive: Archive) -> None:
 
 
 async def compare_hosts(
-    cluster: Cluster, archive: Archive, files: Mapping[str, tuple[HostFile, ...]]
+    cluster: Cluster,
+    archive: Archive,
+    files: Mapping[str, tuple[HostFile, ...]],
+    faulty: Mapping[str, Collection[str]] | None = None,
 ) -> list[ComparedHost]:
-    """Compare the hosts that have ``files``. Raises RefusedError if one belongs to another cluster."""
+    """Compare the hosts that have ``files``. Raises RefusedError if one belongs to another cluster.
+
+    ``faulty`` has each host's broken files, which say nothing about its cluster.
+    """
     hosts = [host for host in cluster.inventory.hosts_to_stop if host.name in files]
     compared = await asyncio.gather(*(_compare(cluster, host, files[host.name]) for host in hosts))
     reasons = []
     for comparison in compared:
-        path = find_foreign_file(archive.about, comparison.found)
+        broken = (faulty or {}).get(comparison.host.name, ())
+        path = find_foreign_file(archive.about, comparison.found, broken)
         if path:
             reasons.append(
                 f"{comparison.host.name} belongs to another cluster: its {path} is not in {archive.address}; if that "

@@ -31,6 +31,6 @@ async def check_objects(
 
 
 def _serves_kubernetes(facts: HostFacts) -> bool:
-    """The inventory of an external etcd need not list its API servers."""
+    """Count the live data too, because the inventory of an external etcd need not list its API servers."""
     live = facts.member.live
     return facts.api.is_installed or bool(live and live.kube_system_uid)

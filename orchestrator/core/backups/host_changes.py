@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from hashlib import sha256
@@ -99,13 +99,14 @@ def _file_state(file: HostFile, existing: ExistingPath | None) -> FileState:
     return FileState.SAME if is_same else FileState.DIFFERENT
 
 
-def find_foreign_file(metadata: ArchiveMetadata, state: HostPaths) -> str:
+def find_foreign_file(metadata: ArchiveMetadata, state: HostPaths, broken: Collection[str] = ()) -> str:
     """Return the path of a CA or key file if the host belongs to another cluster, or else an empty string.
 
     All masters of a cluster share their CAs and keys, and these are never all replaced at once. A host therefore
-    belongs to another cluster if it has such files and none of them matches the archive.
+    belongs to another cluster if it has such files, apart from ``broken`` ones, and none of them matches the archive.
     """
-    on_host = {path: state.existing[path].content for path in metadata.shared_files if path in state.existing}
+    intact = state.existing.keys() - set(broken)
+    on_host = {path: state.existing[path].content for path in metadata.shared_files if path in intact}
     if not on_host or set(on_host.values()) & set(metadata.shared_files.values()):
         return ""
     return min(on_host)

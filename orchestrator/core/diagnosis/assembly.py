@@ -64,11 +64,8 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         misplacements=tuple(find_misplacements(observations)),
         archives=observations.archives,
     )
-    state = replace(
-        state,
-        file_faults=tuple(find_file_faults(observations, state)),
-        stale_mounts=tuple(find_stale_mounts(observations, state)),
-    )
+    state = replace(state, stale_mounts=tuple(find_stale_mounts(observations, state)))
+    state = replace(state, file_faults=tuple(find_file_faults(observations, state)))
     if serving:
         state = _with_live_data(state, observations, serving)
     else:

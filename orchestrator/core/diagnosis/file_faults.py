@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import posixpath
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -18,6 +19,7 @@ from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, FileFau
 from orchestrator.core.hosts.bare import is_empty, unsupported_manager
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.missing_files import NO_HASH, describe_loss, group_by_loss, missing_files
+from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.own import own_files
@@ -36,6 +38,7 @@ _FLAWS = {
 }
 _SIGNING_KEY = re.compile(r"(ca|sa)\.(crt|pub)$")
 """Matches the files whose private key kubeadm needs too, and would otherwise replace."""
+_PEM_SUFFIXES = (".crt", ".key", ".pub", ".pem")
 _MAX_DESCRIBED = 3
 
 
@@ -83,7 +86,7 @@ class _HostFiles:
             return FileFault(self.host.name, self._loss(paths), paths, lacks_manifest, is_lost=True)
         if cause := self._why_no_manifest():
             return FileFault(self.host.name, cause, lacks_manifest=True)
-        for cause in (*self._rejected_settings(), *self._other_credentials()):
+        if cause := self._other_credentials() or next(self._rejected_settings(), None):
             return FileFault(self.host.name, cause, cause.files)
         return None
 
@@ -108,9 +111,12 @@ class _HostFiles:
             # A flag may name a file in the image. The checks know which are on the host.
             is_of_flag = path in named and file.condition is not Condition.MISSING
             # What has been like that for long does no harm, such as an empty list of tokens.
-            is_new = file.condition is Condition.MISSING or self._files.age_s(path) < RECENT_S
+            is_new = file.condition is Condition.MISSING or self._is_recent(path)
             if file.condition in _FLAWS and is_new and (is_of_flag or path in self._credentials):
                 flaws.setdefault(path, f"{path} {_FLAWS[file.condition]}")
+        lacks_server = KUBELET_KUBECONFIG not in dict(self.facts.needs.servers)
+        if lacks_server and KUBELET_KUBECONFIG in self._credentials and self._is_recent(KUBELET_KUBECONFIG):
+            flaws.setdefault(KUBELET_KUBECONFIG, f"{KUBELET_KUBECONFIG} names no API server")
         for certificate_path, key_path in self._files.mismatches:
             flaws |= dict.fromkeys((certificate_path, key_path), f"{certificate_path} does not match its key")
         for path in missing_files(self.facts):
@@ -140,16 +146,53 @@ class _HostFiles:
 
     def _rejected_settings(self) -> Iterator[Cause]:
         """Skip a file that has worked for long. Then the image was pruned, say, or etcd has moved."""
+        if any(stale.host == self.host.name for stale in self.state.stale_mounts):
+            return  # its logs are about the files that are gone
+        # Certificates and keys are examined directly. A log may name them for other reasons.
+        settings = [path for path in flag_files(host_settings(self.facts)) if not path.endswith(_PEM_SUFFIXES)]
         for cause in self._causes:
-            if any(self._files.age_s(path) < RECENT_S for path in cause.files):
-                yield cause
+            quoted = sorted(path for path in settings if path in cause.quote and self._is_recent(path))
+            if quoted or any(map(self._is_recent, cause.files)):
+                yield replace(cause, files=(*cause.files, *quoted))
 
-    def _other_credentials(self) -> Iterator[Cause]:
-        """Only a majority shows whose CA or key is the wrong one."""
+    def _is_recent(self, path: str) -> bool:
+        return self._files.age_s(path) < RECENT_S
+
+    def _other_credentials(self) -> Cause | None:
+        """Only a majority shows whose CA or key is the wrong one. An installer may have replaced them all."""
+        outvoted = self._outvoted_files()
         for defect in self.state.defects:
             finding = defect.finding
             if finding.name in _SHARED_FLAGS and self.host.name in (finding.host, *finding.hosts):
-                yield replace(defect.cause, files=tuple(api_server_files(self.facts, _SHARED_FLAGS[finding.name])))
+                named = api_server_files(self.facts, _SHARED_FLAGS[finding.name])
+                return replace(defect.cause, files=tuple(dict.fromkeys((*named, *outvoted))))
+        recent = [path for path in outvoted if self._is_recent(path)]
+        if not any(map(self._does_harm, recent)):  # a rotation also makes the masters differ for a while
+            return None
+        summary = f"the other masters have another {_list_paths(recent)}"
+        remedy = f"if theirs is right, copy it from {outvoted[recent[0]]}, and restart what uses it"
+        listing = shell_line(("ls", "-l", *recent))
+        return Cause(printable(summary), remedy, (listing,), files=tuple(recent))
+
+    def _outvoted_files(self) -> dict[str, str]:
+        """Return the shared files of which most masters have another version, each with one of those masters."""
+        inventory = self.observations.inventory
+        examined = [self.observations.facts.get(host.name) for host in inventory.hosts_to_stop]
+        hashes = {facts.host: _shared_hashes(facts) for facts in examined if facts}
+        outvoted = {}
+        for path, own in hashes[self.host.name].items():
+            versions = {host: files[path] for host, files in hashes.items() if path in files}
+            ((usual, count),) = Counter(versions.values()).most_common(1)
+            if usual != own and 2 * count > len(versions):
+                outvoted[path] = next(host for host in versions if versions[host] == usual)
+        return outvoted
+
+    def _does_harm(self, path: str) -> bool:
+        if path == self.facts.api.encryption:
+            return any(defect.finding.name == Check.ENCRYPTION_DIFFERS for defect in self.state.defects)
+        etcd = self.facts.member.config
+        is_for_etcd = etcd is not None and path in (etcd.peer_tls.ca, etcd.client_tls.ca)
+        return is_for_etcd and any(member.fault for member in self.state.members if member.host == self.host.name)
 
     def _loss(self, paths: Sequence[str]) -> Cause:
         clauses = [describe_loss(lost, files) for lost, files in group_by_loss(self.facts).items()]
@@ -189,6 +232,12 @@ class _HostFiles:
             if has_all and name not in (self.host.name, *foreign):
                 return name
         return None
+
+
+def _shared_hashes(facts: HostFacts) -> dict[str, str]:
+    authorities = {path: digest for path, digest in facts.needs.hashes.items() if path.endswith("ca.crt")}
+    hashes = {**facts.member.trust.files, **authorities}
+    return {path: digest for path, digest in hashes.items() if digest != NO_HASH}
 
 
 def _list_paths(paths: Sequence[str]) -> str:

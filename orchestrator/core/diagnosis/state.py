@@ -94,7 +94,7 @@ class FileFault:
 
 @dataclass(frozen=True, slots=True)
 class StaleMount:
-    """A host's pods mount a directory that was deleted."""
+    """A host's pods mount a directory that was deleted, or have read a file that `put-back` has replaced."""
 
     host: str
     cause: Cause

@@ -11,6 +11,7 @@ import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from functools import cached_property
 from hashlib import sha256
 
 from orchestrator.core.backups.host_changes import FileState, HostPaths, compare_with_host
@@ -74,6 +75,7 @@ class ArchivedFiles:
 
     Attributes:
         pods: The valid manifests in kubelet's directory, by path.
+        certificates: The certificates, and the kubeconfigs that have one.
         expired: The certificates and kubeconfigs that have expired.
         shared: The files that all masters must have in common, besides the CAs.
     """
@@ -82,6 +84,7 @@ class ArchivedFiles:
     pods: Mapping[str, StaticPod] = field(default_factory=dict)
     expired: frozenset[str] = frozenset()
     shared: frozenset[str] = frozenset()
+    certificates: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +104,7 @@ class Damage:
     current_data: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class FileChooser:
     """``peers`` has, for each other master, the sha256 of its files that are not at fault."""
 
@@ -135,16 +138,33 @@ class FileChooser:
             choices[file.path] = FileChoice(is_written=reason.writes, reason=reason, newer=newer, detail=detail)
         return choices
 
-    @property
+    @cached_property
     def faulty_paths(self) -> set[str]:
         """The paths whose return would repair the fault. A lost manifest has the name that the archive gives it."""
-        paths = set(self.damage.paths)
+        paths = set(self.damage.paths) | self._issued_by_other_ca()
         if self.damage.lacks_manifest:
             present = {None, *(pod.component for pod in self.facts.pods)}
             if self.facts.member.config is None:
                 present.discard(ControlPlaneComponent.ETCD)
             paths |= {path for path, pod in self.archived.pods.items() if pod.component not in present}
         return paths
+
+    def _issued_by_other_ca(self) -> set[str]:
+        """Return the certificates that were written since a CA was replaced, together with its key.
+
+        After a loss of `pki`, kubeadm creates new CAs, and certificates that are useless beside the cluster's.
+        """
+        states = compare_with_host(self.archived.files, self.found)
+        different = [path for path, state in states.items() if state is FileState.DIFFERENT]
+        written_s = {path: self.found.existing[path].modified_s for path in different}
+        replaced_s = [
+            written_s[path]
+            for path in self.damage.paths & written_s.keys()
+            if _AUTHORITY.search(_pair_name(path)) and f"{_pair_name(path)}.key" in written_s
+        ]
+        if not replaced_s:
+            return set()
+        return {path for path in self.archived.certificates & written_s.keys() if written_s[path] >= min(replaced_s)}
 
     def _reason(self, file: HostFile, *, reverts_all: bool) -> Reason:
         is_missing = file.path not in self.found.existing

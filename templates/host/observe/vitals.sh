@@ -115,15 +115,50 @@ api_facts() { # ADDRESS...
     if [ -n "$pem" ]; then fact login_certificate certificate "$kubeconfig" "$pem"; fi
 }
 
-deleted_mounts() { # Prints NAME ROOT. A mounted file does not count, because editors replace a file by renaming.
+control_plane_processes() { # Prints PID NAME.
     pids_named 'etcd$|kube-apiserver|kube-controller|kube-scheduler' | while read -r pid; do
         if [ "$(cat "/proc/$pid/comm")" = etcd ]; then name=etcd; else name=$(component_of "$pid"); fi
-        [ -n "$name" ] || continue
+        if [ -n "$name" ]; then echo "$pid $name"; fi
+    done 2>/dev/null
+}
+
+deleted_mounts() { # Prints NAME ROOT. A mounted file does not count, because editors replace a file by renaming.
+    echo "$processes" | while read -r pid name; do
         grep -F '//deleted ' "/proc/$pid/mountinfo" | while read -r _ _ _ root mount_point _; do
             if [ -d "/proc/$pid/root$mount_point" ]; then echo "$name ${root%//deleted}"; fi
         done
     done 2>/dev/null
 }
 
-fact deleted_mounts deleted_mounts
+started_s() { # PID. Linux has 100 ticks a second.
+    ticks=$(sed 's/.*) //' "/proc/$1/stat" | cut -d ' ' -f 20)
+    boot_s=$(sed -n 's/^btime //p' /proc/stat)
+    echo $((boot_s + ${ticks:-0} / 100))
+}
+
+# Prints NAME PID PATH for each CA or key that a process has read at its start, and that `put-back` has replaced since.
+# The replaced file was written before that start, and renamed after it.
+replaced_files() {
+    echo "$processes" | while read -r pid name; do
+        tr '\0' '\n' <"/proc/$pid/cmdline" |
+            grep -E '^--([a-z-]*ca-?file|service-account-[a-z-]*key-file|encryption-provider-config)=/' |
+            while IFS='=' read -r _ path; do
+                for saved in "/proc/$pid/root${path%/*}"/.kr-*."${path##*/}"; do
+                    [ -f "$saved" ] || continue
+                    start_s=$(started_s "$pid")
+                    written_s=$(stat -c %Y "$saved")
+                    renamed_s=$(stat -c %Z "$saved")
+                    if [ "$written_s" -le $((start_s + 1)) ] && [ "$start_s" -lt "$renamed_s" ]; then
+                        echo "$name $pid $path"
+                    fi
+                done
+            done
+    done 2>/dev/null
+}
+
+processes=$(control_plane_processes)
+if [ -n "$processes" ]; then
+    fact deleted_mounts deleted_mounts
+    fact replaced_files replaced_files
+fi
 side_by_side etcd_facts api_facts "$@"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -29,6 +30,8 @@ _MIN_SLOW_SYNCS = 2
 _STALL_S = 2
 _SLOW_SYNC_S = 0.5
 """Half of etcd's default election timeout."""
+_REPLACED_FILE = re.compile(r"^(\S{1,30}) ([1-9][0-9]{0,8}) (/.{0,300})$", re.MULTILINE)
+_MAX_REPLACED_FILES = 50
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +57,15 @@ class DeletedMount:
 
     process: str
     root: str
+
+
+@dataclass(frozen=True, slots=True)
+class ReplacedFile:
+    """A CA or key that a process has read at its start, and that `put-back` has replaced since."""
+
+    process: str
+    pid: int
+    path: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +101,7 @@ class HostHealth:
     has_kubectl: bool = False
     master_leases: MasterLeases | None = None
     deleted_mounts: tuple[DeletedMount, ...] = ()
+    replaced_files: tuple[ReplacedFile, ...] = ()
 
     @property
     def slow_sync_s(self) -> float:
@@ -147,6 +160,10 @@ def read_host_health(facts: Mapping[str, str]) -> HostHealth:
         login_certificates=parse_certificates(facts.get("login_certificate", ""), 1),
         etcdctl=facts.get("etcdctl", "").strip(),
         deleted_mounts=tuple(DeletedMount(*map(printable, row)) for row in _rows(facts.get("deleted_mounts", ""), 2)),
+        replaced_files=tuple(
+            ReplacedFile(printable(process), int(pid), printable(path))
+            for process, pid, path in _REPLACED_FILE.findall(facts.get("replaced_files", ""))[:_MAX_REPLACED_FILES]
+        ),
     )
 
 

@@ -77,6 +77,7 @@ def test_host_of_another_cluster_shares_no_file() -> None:
     assert find_foreign_file(metadata, parse_host_paths("")) == ""
     assert find_foreign_file(metadata, parse_host_paths(LINE)) == ""
     assert find_foreign_file(metadata, parse_host_paths(other)) == KEY
+    assert find_foreign_file(metadata, parse_host_paths(other), broken=[KEY]) == ""
     renewed = f"{other}\n{LINE.replace(SHA256, 'aa').replace(KEY, CA)}"
     assert find_foreign_file(metadata, parse_host_paths(renewed)) == "", "only the key was replaced since then"
 

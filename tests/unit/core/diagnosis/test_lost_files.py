@@ -5,15 +5,18 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
-from orchestrator.core.diagnosis.observations.host_health import DeletedMount
+from orchestrator.core.diagnosis.observations.host_health import DeletedMount, ReplacedFile
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.hosts.host_facts import ApiServerFacts
-from orchestrator.core.hosts.trust import StartRequirements
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.trust import StartRequirements, Trust
 from orchestrator.core.model.check_name import Check
 from orchestrator.distros import KUBEADM
+from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.support.builders import PODS, altered, masters
+from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, rule
 from tests.support.observations import DAY_S, NOW_S, host_health
-from tests.unit.core.diagnosis.outages import decision, diagnosis
+from tests.unit.core.diagnosis.outages import decision, diagnosis, logged
 
 PKI = "/etc/kubernetes/pki"
 FLAGS = {
@@ -22,6 +25,7 @@ FLAGS = {
     "tls-cert-file": f"{PKI}/apiserver.crt",
     "tls-private-key-file": f"{PKI}/apiserver.key",
 }
+KEYS = f"{PKI}/encryption.yaml"
 ARCHIVES = dict.fromkeys(masters(), "latest")
 
 
@@ -74,3 +78,48 @@ def test_member_that_serves_deleted_data_is_not_restarted():
     facts["master-1"] = altered(facts["master-1"], members_on_disk=())
     stale = host_health(facts, deleted_mounts=(DeletedMount("etcd", PKI),))
     assert "master-1" not in [mount.host for mount in decision(facts, host_health=stale).state.stale_mounts]
+
+
+def with_keys(*rules):
+    """Return a cluster whose masters have these encryption rules, in files that have changed a minute ago."""
+    facts = cluster()
+    for name, own in zip(facts, rules, strict=True):
+        text = configuration(own)
+        trust = Trust(files={KEYS: text}, encryption=read_encryption_rules(text))
+        facts[name] = altered(facts[name], api=replace(facts[name].api, encryption=KEYS), trust=trust)
+    return facts, dict.fromkeys(facts, FileStates({KEYS: FileOnHost(Condition.PRESENT, NOW_S - 60)}, now_s=NOW_S))
+
+
+@pytest.mark.parametrize(("own", "faulty"), [(rule(NEW_KEY), ["master-2"]), (rule(NEW_KEY, name="key2"), [])])
+def test_key_that_one_master_has_replaced_is_the_fault_but_a_rotation_is_not(own, faulty):
+    facts, files = with_keys(rule(OLD_KEY), own, rule(OLD_KEY))
+    faults = decision(facts, files=files, archives=ARCHIVES).state.file_faults
+    assert [(fault.host, fault.paths) for fault in faults] == [(host, (KEYS,)) for host in faulty]
+
+
+def test_key_that_all_masters_have_replaced_is_put_back_and_then_the_api_servers_restart():
+    facts, files = with_keys(*[rule(NEW_KEY)] * 3)
+    log = 'E0105 08:00:00.000000 1 cacher.go:478] cacher (secrets): unable to transform key "/registry/secrets/a/b"'
+    symptoms = logged(log, component=ControlPlaneComponent.API_SERVER)
+    unready = host_health(facts, is_api_ready=False, api_response="informer-sync failed")
+    result = decision(facts, files=files, archives=ARCHIVES, symptoms=symptoms, host_health=unready)
+    assert (result.verdict.step, result.verdict.hosts) == (Remedy.PUT_BACK, tuple(facts))
+
+    replaced = (ReplacedFile("kube-apiserver", 42, KEYS),)
+    unready = {name: replace(health, replaced_files=replaced) for name, health in unready.items()}
+    result = decision(facts, files=files, archives=ARCHIVES, symptoms=symptoms, host_health=unready)
+    assert (result.verdict.step, result.verdict.hosts) == (Remedy.REPAIR, ("master-1",))
+    assert "[ $p = 42 ]" in result.verdict.cause.commands[-1]
+
+
+def test_file_that_a_log_rejects_is_the_fault_and_not_only_the_manifest():
+    policy = "/etc/kubernetes/audit.yaml"
+    facts = cluster()
+    pods = tuple(replace(pod, flags=(*pod.flags, ("audit-policy-file", policy))) for pod in facts["master-1"].pods)
+    facts["master-1"] = altered(facts["master-1"], pods=pods)
+    log = f'E0105 08:00:00.000000 1 run.go:72] "command failed" err="loading audit policy file: {policy}: yaml: line 1"'
+    symptoms = logged(log, ["master-1"], ControlPlaneComponent.API_SERVER)
+    health = host_health(facts) | host_health({"master-1": facts["master-1"]}, is_api_ready=False)
+    files = {"master-1": FileStates({policy: FileOnHost(Condition.PRESENT, NOW_S - 60)}, now_s=NOW_S)}
+    (fault,) = decision(facts, files=files, symptoms=symptoms, host_health=health).state.file_faults
+    assert policy in fault.paths

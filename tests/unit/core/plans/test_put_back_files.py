@@ -90,6 +90,16 @@ def test_manifest_must_name_the_live_data(data, reason, is_overridden):
     assert choosing.choose(reverts_all=is_overridden)[pod.path].reason is reason
 
 
+@pytest.mark.parametrize(("issued_s", "is_written"), [(150, False), (250, True)])
+def test_certificates_that_another_ca_has_issued_return_with_the_clusters_ca(issued_s, is_written):
+    authority, leaf = SHARED[0], LEAVES[0]
+    files = ArchivedFiles(tuple(map(archived, (*authority, *leaf))), certificates=frozenset(leaf[:1]))
+    choosing = chooser(dict.fromkeys(authority, b"new"), Damage(frozenset(authority[:1])), files=files)
+    issued = dict.fromkeys(leaf, replace(existing(b"renewed"), modified_s=issued_s))
+    choosing = replace(choosing, found=HostPaths({**choosing.found.existing, **issued}, ()))
+    assert written(choosing.choose()) == {*authority, *(leaf if is_written else ())}
+
+
 def test_manifests_are_written_after_the_files_that_their_pods_read():
     choices = chooser({}, Damage(needs_pods=True)).choose()
     assert in_writing_order(choices, MANIFESTS)[-1] == BALANCER
