@@ -36,6 +36,10 @@ class ChosenFiles:
     faulty: frozenset[str]
 
     @property
+    def has_writes(self) -> bool:
+        return any(choice.is_written for choice in self.choices.values())
+
+    @property
     def repairs_fault(self) -> bool:
         return any(choice.is_written and path in self.faulty for path, choice in self.choices.items())
 

@@ -99,15 +99,8 @@ async def plan_put_back(
     diagnosis = await diagnose_control_plane(cluster, read_history)
     damaged = DamagedCluster(cluster, {name: observation.facts_by_host[name] for name in names}, diagnosis.state)
     chosen = await damaged.choose_files(archive, reverts_all=Check.FILES_DIFFER in overrides)
-    shown = PutBackPlan(
-        {host: each.compared.states for host, each in chosen.items()},
-        tuple(name for name in names if name not in chosen),
-        {host: each.choices for host, each in chosen.items()},
-        source.saved_s,
-        cluster.clock.time(),
-        tuple(finding for host, each in chosen.items() for finding in _report_vetoes(host, each)),
-    )
-    writing = {host: each for host, each in chosen.items() if any(one.is_written for one in each.choices.values())}
+    shown = _list_files(chosen, source, cluster)
+    writing = {host: each for host, each in chosen.items() if each.has_writes}
     if refusal := await _refuse_useless(source, chosen, damaged, identity, has_writes=bool(writing)):
         return replace(shown, refusal=refusal)
     if obstacles := [reason for each in writing.values() for reason in each.compared.obstacles()]:
@@ -115,6 +108,18 @@ async def plan_put_back(
     if not writing:
         return replace(shown, next_step=suggest_command("check", without=None))
     return await _with_plan(shown, archive, writing, damaged, overrides)
+
+
+def _list_files(chosen: Mapping[str, ChosenFiles], source: ArchiveSource, cluster: Cluster) -> PutBackPlan:
+    states = {}
+    choices = {}
+    findings: list[Finding] = []
+    for host, files in chosen.items():
+        states[host] = files.compared.states
+        choices[host] = files.choices
+        findings += _report_vetoes(host, files)
+    not_in_archive = tuple(host.name for host in cluster.inventory.hosts_to_stop if host.name not in chosen)
+    return PutBackPlan(states, not_in_archive, choices, source.saved_s, cluster.clock.time(), tuple(findings))
 
 
 def _report_vetoes(host: str, chosen: ChosenFiles) -> Iterator[Finding]:

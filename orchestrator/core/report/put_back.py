@@ -77,11 +77,12 @@ class PutBackPlan(Suggesting):
         return self.refusal
 
     def document(self) -> PutBackDocument:
+        saved_at_utc = {host: format_utc(saved_s) for host, saved_s in self.saved_s.items()}
         return PutBackDocument(
             masters={host: dict(states) for host, states in self.states.items()},
             without=self.not_in_archive,
             choices={host: dict(choices) for host, choices in self.choices.items()},
-            saved_at_utc={host: format_utc(saved_s) for host, saved_s in self.saved_s.items()},
+            saved_at_utc=saved_at_utc,
             findings=self.findings,
         )
 
