@@ -115,9 +115,10 @@ class DamagedCluster:
         written_s = {path: int(time) for time, path in _DATA_TIME.findall(output.text)}
         return choose_current_data(written_s, pod.data, usual)
 
-    def _serves_api(self, host: str) -> bool:
-        servers = [service for service in self.state.services if service.kind is ServiceKind.API_SERVER]
-        return any(server.works for server in servers if server.host == host)
+    def _fails_beside_etcd(self, host: str) -> bool:
+        """Return whether the host's API server fails, although etcd works."""
+        servers = [service for service in self.state.own_services if service.kind is ServiceKind.API_SERVER]
+        return any(server.fault for server in servers if server.host == host)
 
     def _intact_files(self, host: str) -> dict[str, str]:
         facts = self.facts_by_host[host]
@@ -125,7 +126,7 @@ class DamagedCluster:
             return {}
         unusable = set(self._damage(host).paths)
         is_broken_elsewhere = any(facts.api.encryption in fault.paths for fault in self.state.file_faults)
-        if not self._serves_api(host):  # nothing shows that its keys are the right ones
+        if self._fails_beside_etcd(host):  # its keys may be the reason
             unusable.add(facts.api.encryption)
         elif facts.member.trust.encryption is None and is_broken_elsewhere:
             unusable.add(facts.api.encryption)  # its API server has only not read the broken file yet

@@ -15,10 +15,16 @@ _MAX_CACHE_LAG_S = 30
 """The controller-manager renews its Lease every 2 s, and a cache follows within milliseconds."""
 _UNFIT_PATCH = re.compile(r"operation does not apply|error in \w+ for path")
 """How the API server's library, evanphx/json-patch, reports a patch for a field that the object lacks."""
+_UNDECRYPTABLE = re.compile(
+    r"unable to transform|invalid (PKCS7 data|padding)|no matching (key|prefix)|message authentication failed|"
+    r"not large enough for encryption|not transformable|tried to read encrypted data"
+)
+"""The errors of k8s.io/apiserver, pkg/storage/value, if a key is wrong or missing."""
 
 
 def evaluate_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Service:
-    fault = _failed_login(trial, all_trials) or find_unreadable(trial) or _stale_cache(server, trial)
+    unreadable = find_unreadable(trial, server.facts.api.encryption)
+    fault = _failed_login(trial, all_trials) or unreadable or _stale_cache(server, trial)
     if fault:
         return Service(ServiceKind.READS, server.host.name, False, fault)
     served = {reply.kind for reply in trial.reads if reply.status != HTTPStatus.NOT_FOUND}
@@ -40,7 +46,8 @@ def evaluate_writes(host: str, trial: ApiTrial, is_lease_held: Answer) -> Servic
     return Service(ServiceKind.WRITES, host, True if is_read_only_login and is_lease_held else None)
 
 
-def find_unreadable(trial: ApiTrial) -> Cause | None:
+def find_unreadable(trial: ApiTrial, encryption: str = "") -> Cause | None:
+    """``encryption`` is the path of the API server's encryption configuration."""
     failures: dict[str, Reply] = {}
     for reply in trial.reads:
         if _is_failure(reply) or _is_failed_cache(reply):
@@ -50,7 +57,9 @@ def find_unreadable(trial: ApiTrial) -> Cause | None:
     first, *others = failures.values()
     more = f" and {pluralize(len(others), 'more kind')}" if others else ""
     summary = f'the API server cannot read {first.kind}{more}: "{first.message}"'
-    return Cause(summary, "find out what has changed: its keys, its settings or those objects", outlook=Outlook.UNKNOWN)
+    remedy = "find out what has changed: its keys, its settings or those objects"
+    files = (encryption,) if encryption and _UNDECRYPTABLE.search(first.message) else ()
+    return Cause(summary, remedy, outlook=Outlook.UNKNOWN, files=files)
 
 
 def _is_denial(reply: Reply) -> bool:

@@ -31,9 +31,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.text import shell_line
 
 _RECENT_ERROR_MESSAGES = 30
-_TELLING = re.compile(
-    r"x509: |tls: expired|flocked by another|Unauthorized|leaderelection lost|unable to transform key", re.IGNORECASE
-)
+_TELLING = re.compile(r"x509: |tls: expired|flocked by another|Unauthorized|leaderelection lost", re.IGNORECASE)
 _SLOW_DISK = re.compile(r"slow fdatasync|sync duration of|slow disk")
 
 

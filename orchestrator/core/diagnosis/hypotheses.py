@@ -196,11 +196,6 @@ def _settings_fault(subject: Subject, message: str) -> Cause | None:
     if _says(message, "downgrade|storage schema|v2store content|incompatible with current"):
         remedy = f"revert to the previous version, in {settings}"
         return subject.blame_settings(f"this version of {name} cannot run on the data", remedy)
-    if _says(message, "unable to transform key"):
-        keys = subject.facts.api.encryption
-        remedy = f"add the key that wrote them to {keys or 'an encryption configuration'}, and restart {name}"
-        files = (keys,) if keys else (settings,)
-        return Cause(f"{name} cannot decrypt stored objects", remedy, (subject.show_settings,), files=files)
     if _says(message, r"encryption|transformer|\.providers\["):
         remedy = f"correct the file named in {settings}"
         cause = subject.repair(f"{name} cannot use its encryption keys", remedy, subject.show_settings)

@@ -166,7 +166,8 @@ class _HostServices:
 
     def _api_server(self) -> Service:
         # It does not become ready before it has read the objects that it needs itself.
-        if self.host_health.is_api_ready is False and (unreadable := find_unreadable(self.host_health.api)):
+        unreadable = find_unreadable(self.host_health.api, self.facts.api.encryption)
+        if self.host_health.is_api_ready is False and unreadable:
             return Service(ServiceKind.API_SERVER, self.host.name, False, unreadable)
         return self._component(ServiceKind.API_SERVER, self.host_health.is_api_ready, self.host_health.api_response)
 

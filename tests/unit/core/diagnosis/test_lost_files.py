@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
 from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
 from orchestrator.core.diagnosis.observations.host_health import DeletedMount, ReplacedFile
 from orchestrator.core.diagnosis.verdict import Remedy
@@ -99,15 +100,14 @@ def test_key_that_one_master_has_replaced_is_the_fault_but_a_rotation_is_not(own
 
 def test_key_that_all_masters_have_replaced_is_put_back_and_then_the_api_servers_restart():
     facts, files = with_keys(*[rule(NEW_KEY)] * 3)
-    log = 'E0105 08:00:00.000000 1 cacher.go:478] cacher (secrets): unable to transform key "/registry/secrets/a/b"'
-    symptoms = logged(log, component=ControlPlaneComponent.API_SERVER)
-    unready = host_health(facts, is_api_ready=False, api_response="informer-sync failed")
-    result = decision(facts, files=files, archives=ARCHIVES, symptoms=symptoms, host_health=unready)
+    trial = ApiTrial(reads=(Reply("secrets", 500, "Internal error occurred: invalid padding on input"),))
+    unready = host_health(facts, is_api_ready=False, api=trial)
+    result = decision(facts, files=files, archives=ARCHIVES, host_health=unready)
     assert (result.verdict.step, result.verdict.hosts) == (Remedy.PUT_BACK, tuple(facts))
 
     replaced = (ReplacedFile("kube-apiserver", 42, KEYS),)
     unready = {name: replace(health, replaced_files=replaced) for name, health in unready.items()}
-    result = decision(facts, files=files, archives=ARCHIVES, symptoms=symptoms, host_health=unready)
+    result = decision(facts, files=files, archives=ARCHIVES, host_health=unready)
     assert (result.verdict.step, result.verdict.hosts) == (Remedy.REPAIR, ("master-1",))
     assert "[ $p = 42 ]" in result.verdict.cause.commands[-1]
 
