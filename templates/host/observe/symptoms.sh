@@ -54,9 +54,12 @@ since=1
 log=$(component_log "$unit" "$namespace" "$pod" "$container")
 existing=$(printf '%s\n' "$log" | existing_files)
 fact existing_files printf %s "$existing"
-changed=$(printf '%s\n' "$@" "$existing" | last_change)
-if [ -n "$log" ] && [ -n "$changed" ]; then
-    since=$((changed - 1)) # etcd closes its database just after it has logged why.
+changed=$(printf '%s\n' "$@" | last_change)
+returned=$(printf '%s\n' "$existing" | last_change)
+if [ -n "$log" ] && [ -n "$changed$returned" ]; then
+    since=$((${changed:-2} - 1)) # etcd closes its database just after it has logged why.
+    # A crash in the second in which a missing file has returned may still have missed it.
+    if [ "${returned:-0}" -ge "$since" ]; then since=$((returned + 1)); fi
     log=$(component_log "$unit" "$namespace" "$pod" "$container")
     if [ -z "$log" ]; then fact log_outdated echo yes; fi
 fi

@@ -208,8 +208,8 @@ def test_log_from_before_a_repair_is_ignored(host, is_repaired):
     log = host.root / "var/log/pods/kube-system_etcd-master-1_5f/etcd/0.log"
     log.parent.mkdir(parents=True)
     log.write_text(f"Error: open {policy}: no such file or directory\n")
-    if is_repaired:
-        os.utime(log, (1000, 1000))
+    logged_s = policy.stat().st_ctime + (0 if is_repaired else 2)
+    os.utime(log, (logged_s, logged_s))
     symptoms = etcd_symptoms(host, master(host, pods=(POD,)))
     assert (symptoms.is_log_outdated, not symptoms.log.fatal) == (is_repaired, is_repaired)
     assert symptoms.existing_files == (str(policy),)
