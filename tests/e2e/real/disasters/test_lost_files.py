@@ -120,3 +120,15 @@ def test_next_leads_from_lost_files_to_a_healthy_cluster(
     operator.assert_recovered()
     assert {host: hash_files(real, host) for host in untouched} == untouched
     scene.assert_as_before()
+
+
+def test_next_leads_back_from_a_pki_that_kubeadm_has_created_anew(scene: Scene, laptop: Laptop, identity: Path) -> None:
+    real = scene.real
+    operator = Operator(real, laptop)
+    operator.write()
+    host = real.hosts.masters[-1].name
+    issue = "kubeadm init phase certs all --kubernetes-version $(kubeadm version -o short)"
+    real.machines.shell(host, f"rm -r {ROOT}/pki; {issue}; {_RESTART}")
+    follow_next(operator, identity)
+    operator.assert_recovered()
+    scene.assert_as_before()
