@@ -26,7 +26,8 @@ def note_unrecovered(source: LoadedObjects, result: RecoveryResult | None, sessi
         unrecovered = Unrecovered(frozenset(source.perishable.find_affected(namespaces or None)))
     if unrecovered is None:
         return None
-    if result:
+    # After a trial in another cluster, the file is still the only copy for the cluster that has lost the objects.
+    if result and not result.plan.cluster_check:
         command = _identify(source.selection)
         unrecovered = unrecovered.after(result.plan, result.outcome, command, has_steps=bool(result.steps))
     try:
@@ -44,7 +45,8 @@ def clean_up(source: LoadedObjects, result: RecoveryResult, session: Session, *,
         return result
     if dry_run or result.error or result.kept:
         return result
-    if unrecovered.objects or unrecovered.commands or result.suggests_more:
+    is_needed = bool(unrecovered.objects or unrecovered.commands or result.suggests_more)
+    if is_needed or result.plan.cluster_check:
         return replace(result, cleanup=SnapshotCleanup(str(kept.path), False, sorted(unrecovered.objects)))
     try:
         kept.delete()

@@ -47,7 +47,8 @@ class KeptSnapshot:
     def named(cls, typed: str) -> KeptSnapshot | None:
         """Return the kept file that `--snapshot` refers to, as in the commands that `recover` prints."""
         path = Path(typed)
-        if path.parent.resolve() != _directory().resolve():
+        # The operator's copy under another suffix would share the original's record.
+        if path.suffix != ".db" or path.parent.resolve() != _directory().resolve():
             return None
         return cls(path)
 
