@@ -21,7 +21,7 @@ _NO_HOST_WORDS = (
     r"[ane]?lbs?|loadbalancer|balancer|vip|endpoint|gateway|gw|cidrs?|subnets?|netmask|nameservers?|mac|bastion"
     r"|password|token|secret|key"
 )
-_DNS_NAME = re.compile(r"[A-Za-z][A-Za-z0-9-]*(\.[A-Za-z0-9][A-Za-z0-9-]*)*")
+_DNS_NAME = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*\.)*[A-Za-z][A-Za-z0-9-]*")
 _NAME_FIELDS = ("name", "hostname", "node_name", "vm_name")
 _USER_FIELDS = ("ssh_user", "user", "username")
 _ROLE_FIELDS = ("role", "node_role", "node_type", "type")
@@ -76,10 +76,14 @@ def _is_collection(value: object) -> bool:
 
 
 def _is_field(key: object) -> bool:
-    """Return whether a key is like `public_ip`, and not a host's name such as `ip-10-0-0-1` or `master-host-a`."""
-    words = re.split(r"[-_]|(?<=[a-z])(?=[A-Z])", str(key))
-    is_named_host = any(word.isdecimal() for word in words)
-    return has_word(str(key), ADDRESS_WORDS) and not is_named_host and role_and_stem(str(key))[0] is None
+    """Return whether a key is like `public_ip`, and not a host's name such as `host-a` or `alpha.internal`."""
+    name = str(key)
+    if "." in name or role_and_stem(name)[0] is not None:
+        return False
+    if "-" in name:
+        return all(has_word(word, ADDRESS_WORDS) for word in name.split("-"))
+    is_numbered = any(word.isdecimal() for word in name.split("_"))
+    return has_word(name, ADDRESS_WORDS) and not is_numbered
 
 
 def _is_group(key: object, value: object) -> bool:
@@ -136,14 +140,20 @@ def _lists_by_field(name: str, objects: Sequence[tuple[str, Fields]]) -> Iterato
 
 
 def _address_fields(fields: Fields) -> Iterator[tuple[str, str]]:
-    """Yield one host's addresses. Each position in a list is a field of its own, because it is another network."""
+    """Yield one host's addresses. Each position in a list is a field of its own, because it is another network.
+
+    A whole resource has them in a nested block, such as `network_interface`.
+    """
     for field, value in fields.items():
         if has_word(str(field), _NO_HOST_WORDS):
             continue
         may_be_name = has_word(str(field), ADDRESS_WORDS)
         for index, item in enumerate(_flatten(value)):
-            if address := _as_address(item, may_be_name=may_be_name):
-                yield (f"{field}{index + 1}" if index else str(field)), address
+            name = f"{field}{index + 1}" if index else str(field)
+            if isinstance(item, Mapping):
+                yield from ((f"{name}.{inner}", address) for inner, address in _address_fields(item))
+            elif address := _as_address(item, may_be_name=may_be_name):
+                yield name, address
 
 
 def _first_text(fields: Fields, names: Sequence[str]) -> str:

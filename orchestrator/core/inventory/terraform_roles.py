@@ -127,7 +127,8 @@ def _master_candidates(lists: HostLists) -> list[list[str]]:
     if families:
         return list(families.values())
     others = [[name] for name in lists if _role(name) is None]
-    return others or [[name] for name in lists]
+    # `nodes` may mean all hosts, but `workers` does not.
+    return others or [[name] for name in lists if has_word(name, "nodes?")]
 
 
 def _worker_candidates(lists: HostLists, masters: Sequence[str]) -> list[list[str]]:

@@ -8,7 +8,7 @@ from itertools import pairwise, product
 import pytest
 
 from orchestrator.app.init.command import InitRequest, draft_from_file, init
-from orchestrator.core.inventory.ansible_roles import GroupChoice
+from orchestrator.core.inventory.ansible_roles import GroupChoice, UnknownMastersError
 from orchestrator.core.inventory.converters import draft_from_terraform
 from orchestrator.errors import UsageError
 
@@ -32,6 +32,9 @@ SHAPES = {
     "map of lists": lambda hosts: {name: [address] for name, address in hosts.items()},
     "with prefixes": lambda hosts: {name: f"{address}/24" for name, address in hosts.items()},
     "list of objects": lambda hosts: [{"hostname": name, "ip": ip, "id": "i-1"} for name, ip in hosts.items()],
+    "whole resources": lambda hosts: [
+        {"name": name, "network_interface": [{"addresses": [ip], "gateway": "10.0.0.1"}]} for name, ip in hosts.items()
+    ],
     "map of objects": lambda hosts: {
         name: {"ipv4_address": ip, "gateway": "10.0.0.1", "ssh": f"ssh ops@{ip}", "tags": {"a": "b"}}
         for name, ip in hosts.items()
@@ -89,6 +92,19 @@ def test_every_shape_gives_the_same_hosts_under_every_name(shape):
 )
 def test_roles_may_be_spread_or_mixed(values):
     assert addresses(convert(values)) == EXPECTED
+
+
+@pytest.mark.parametrize("name", ["host-a", "public-a", "alpha.internal", "ip-10-0-0-1.ec2.internal", "1a.example.com"])
+def test_host_name_is_not_taken_for_a_field(name):
+    draft = convert({"masters": {name: "10.0.0.11", "other": "10.0.0.12"}, "workers": [name]})
+    assert [host.name for host in draft.masters] == [name, "other"]
+    assert addresses(draft) == (["10.0.0.11", "10.0.0.12"], [name])
+
+
+def test_workers_are_not_offered_as_masters():
+    with pytest.raises(UnknownMastersError) as raised:
+        convert({"worker_ips": WORKERS})
+    assert not raised.value.choices
 
 
 def test_names_users_and_separate_api_servers_are_kept():
