@@ -115,10 +115,14 @@ class _Mixing:
 
     @cached_property
     def _moved(self) -> dict[str, _Pod]:
-        """A pod that has restarted on its predecessor's Node is part of both placements."""
+        """A pod that has restarted on its predecessor's Node is part of both placements.
+
+        So is a DaemonSet's pod on a newer Node, which has no predecessor: it would only be recreated there.
+        """
+        successors = {name: old for name, old in self._predecessors.items() if old}
         moved = {}
-        for name, pod in self._read(self._live, self._predecessors):
-            predecessor = self._snapshot.get("Pod", self._predecessors[name] or "")
+        for name, pod in self._read(self._live, successors):
+            predecessor = self._snapshot.get("Pod", successors[name])
             if predecessor is None or predecessor.spec.nodeName != pod.node:
                 moved[name] = pod
         return moved

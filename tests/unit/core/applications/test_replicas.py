@@ -29,7 +29,9 @@ def replica(name, on, owner="ReplicaSet web-1", container=None, status=READY, me
 
 
 def agent(name, on):
+    one_per_node = {"labelSelector": {"matchLabels": {"app": "agent"}}, "topologyKey": "kubernetes.io/hostname"}
     affinity = {"nodeAffinity": {"matchFields": on}}
+    affinity["podAntiAffinity"] = {"requiredDuringSchedulingIgnoredDuringExecution": [one_per_node]}
     return replica(name, on, "DaemonSet agent", affinity=affinity)
 
 
