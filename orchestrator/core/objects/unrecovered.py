@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from orchestrator.core.objects.authors import is_peoples_tool, managers_of
-from orchestrator.core.objects.owners import live_uid, owner_references
+from orchestrator.core.objects.owners import owner_references
 from orchestrator.core.objects.recovery import (
     NAMESPACES,
     PVCS,
@@ -49,9 +49,9 @@ class Unrecovered:
         back = set()
         for item in plan.items:
             if item.action is RecoveryAction.DIFFERS:
-                # Something else may have recreated the object with other content, such as a new password.
-                is_other_object = live_uid(plan.responses[item.key]) != item.snapshot_uid
-                if is_other_object and item.key not in self.recovered:
+                # The accident may have edited it, or a controller recreated it with a new password. Either way,
+                # `--replace` needs the file.
+                if item.key not in self.recovered:
                     missing.add(item.key)
             elif _is_back(item, outcome):
                 back.add(item.key)

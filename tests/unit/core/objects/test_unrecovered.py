@@ -4,7 +4,6 @@ import random
 
 import pytest
 
-from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.unrecovered import Unrecovered, worth_recovering
 from orchestrator.kubernetes.registry import ObjectKey
@@ -13,21 +12,20 @@ KEYS = [ObjectKey("secrets", "shop", name) for name in "abc"]
 ACTION_BY_STATE = {
     "gone": RecoveryAction.CREATE,
     "terminating": RecoveryAction.CONFLICT,
-    "regenerated": RecoveryAction.DIFFERS,
+    "overwritten": RecoveryAction.DIFFERS,
     "back": RecoveryAction.SAME,
     "edited since": RecoveryAction.DIFFERS,
 }
 
 
 def plan_of(states):
-    items = tuple(RecoveryItem(key, ACTION_BY_STATE[state], snapshot_uid="old") for key, state in states.items())
-    return RecoveryPlan(items, {}, responses=dict.fromkeys(states, ApiResponse(200, {"metadata": {"uid": "new"}})))
+    return RecoveryPlan(tuple(RecoveryItem(key, ACTION_BY_STATE[state]) for key, state in states.items()), {})
 
 
 def test_any_series_of_partial_recoveries_leaves_exactly_the_objects_that_are_not_back():
     for seed in range(200):
         chance = random.Random(seed)
-        states = {key: chance.choice(["gone", "gone", "terminating", "regenerated"]) for key in KEYS}
+        states = {key: chance.choice(["gone", "gone", "terminating", "overwritten"]) for key in KEYS}
         record = Unrecovered().after(plan_of(states), None, "all", has_steps=False)
         for _ in range(6):
             selected = {key: states[key] for key in chance.sample(KEYS, chance.randint(1, 3))}
