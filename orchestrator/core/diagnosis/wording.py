@@ -117,7 +117,7 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return _conclusion_without_quorum(state, verdict)
     if state.takes_no_writes:
         return "etcd takes no writes, and needs a restore."
-    count = sum(not member.skips_writes for member in state.serving)
+    count = sum(member.data not in (Data.DAMAGED, Data.DIVERGED) for member in state.serving)
     share = "" if count == len(state.members) else f"{count} of "
     serving = f"{share}{pluralize(len(state.members), 'member')} {agree(count, 'is', 'are')} healthy"
     may_be_corrupt = state.has_alarm("CORRUPT") and isinstance(verdict.step, Question)

@@ -123,7 +123,9 @@ def test_emptied_members_in_the_quorum_get_the_data_of_the_others(emptied, comma
             with_live(YOUNG[name], kube_system_uid="later", revision=12) if has_new_namespace else EMPTIED[name]
         )
     earlier = on_masters(LIVE_COPY, DataCopy("/data/member.old", NOW_S - 300, True))
-    assert diagnosis(facts, earlier=earlier)[1].startswith(f"orchestrator {command}")
+    text, next_command, _ = diagnosis(facts, earlier=earlier)
+    assert next_command.startswith(f"orchestrator {command}")
+    assert "needed: 3 members are healthy" not in text
 
 
 @pytest.mark.parametrize(("undone_by", "is_offered"), [("", False), ("20270101t000000z-0000", True)])
