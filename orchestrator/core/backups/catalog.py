@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from orchestrator.core.hosts.encryption import key_fingerprints
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
@@ -393,7 +392,7 @@ def describe_backup(
         snapshot=snapshot,
         shared_files=dict(facts.member.trust.files),
         encryption_keys=facts.member.trust.encryption_keys or (),
-        key_fingerprints=key_fingerprints(facts.member.trust.encryption),
+        key_fingerprints=facts.member.trust.key_fingerprints,
         has_quorum=facts.member.has_quorum,
         kubernetes_versions=kubernetes_versions,
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.hosts.encryption import IDENTITY, key_fingerprints, replaced_keys
+from orchestrator.core.hosts.encryption import IDENTITY, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 
 Listings = Mapping[str, Sequence[StoredBackup]]
@@ -45,8 +45,6 @@ def missing_keys(backup: StoredBackup, hosts: Collection[HostFacts]) -> list[str
     configured = list(filter(None, map(configured_keys, hosts)))
     replaced = set()
     for facts in hosts:
-        replaced.update(
-            replaced_keys(backup.metadata.key_fingerprints, key_fingerprints(facts.member.trust.encryption))
-        )
+        replaced.update(replaced_keys(backup.metadata.key_fingerprints, facts.member.trust.key_fingerprints))
     lacking = {key for keys in configured for key in recorded if key not in keys}
     return [key for key in recorded if key in replaced | lacking]

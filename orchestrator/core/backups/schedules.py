@@ -12,8 +12,6 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 
-from jinja2 import DictLoader, Environment, StrictUndefined
-
 from orchestrator.core.backups.path_rules import CONFIGURATION_PATTERNS, FILE_KEYS, NEVER_SAVED
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro, pod_of, unit_of
@@ -439,6 +437,8 @@ def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:
 
 
 def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object]) -> str:
+    from jinja2 import DictLoader, Environment, StrictUndefined  # a restore only reads schedules
+
     # Autoescaping is off, because these are unit files and shell scripts. Each value is either shell-quoted or comes
     # from the inventory, whose patterns allow no quotes.
     environment = Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701

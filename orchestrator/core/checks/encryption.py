@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, key_fingerprints, replaced_keys
+from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.check_name import Check
@@ -17,7 +17,7 @@ def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
     """Block if the API servers have different encryption keys under the same key name."""
     hosts_by_key: dict[str, dict[frozenset[str], list[str]]] = {}
     for host, facts in servers.items():
-        keys = key_fingerprints(facts.member.trust.encryption)
+        keys = facts.member.trust.key_fingerprints
         for name in {each.key for each in keys}:
             fingerprints = frozenset(each.fingerprint for each in keys if each.key == name)
             hosts_by_key.setdefault(name, {}).setdefault(fingerprints, []).append(host)
@@ -70,7 +70,7 @@ def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]
     """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
     used = {key for keys in (data.stored_with or {}).values() for key in keys}
     needed = [each for each in data.served_with if each.key in used]
-    current = key_fingerprints(facts.member.trust.encryption)
+    current = facts.member.trust.key_fingerprints
     if replaced := replaced_keys(needed, current):
         what = f"its key {printable(join_names(replaced))} has been replaced since it served {data.name}"
         remedy = (
@@ -96,7 +96,7 @@ def _ambiguous_cbc_keys(facts: HostFacts) -> set[str]:
 
 def record_keys(facts_by_host: Mapping[str, HostFacts]) -> dict[str, tuple[KeyFingerprint, ...]]:
     """Return the keys of each host that has any, for a plan."""
-    found = {host: key_fingerprints(facts.member.trust.encryption) for host, facts in facts_by_host.items()}
+    found = {host: facts.member.trust.key_fingerprints for host, facts in facts_by_host.items()}
     return {host: keys for host, keys in found.items() if keys}
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from orchestrator.core.hosts.encryption import EncryptionRule
+from orchestrator.core.hosts.encryption import EncryptionRule, key_fingerprints
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +68,10 @@ class Trust:
     files: dict[str, str] = field(default_factory=dict)
     encryption_keys: tuple[str, ...] | None = None
     encryption: tuple[EncryptionRule, ...] | None = None
+
+    @property
+    def key_fingerprints(self) -> tuple[KeyFingerprint, ...]:
+        return key_fingerprints(self.encryption)
 
 
 @dataclass(frozen=True, slots=True)

@@ -225,7 +225,8 @@ def test_backup_is_shown_as_stored_if_keep_may_not_delete(
     session = Session.on(
         Cluster(builders.inventory(), KUBLR, builders.scripts(), Connections({}), SystemClock(), QuietReporter())
     )
-    request = take.BackupRequest(ObjectStoreLocation("s3", "b", ""), CodecOptions(), keep_count=1)
+    store = ObjectStoreLocation("s3", "b", "")
+    request = take.BackupRequest(store, CodecOptions(), keep_count=1, plaintext=take.Plaintext.ACCEPTED)
     with pytest.raises(SystemExit) as raised:
         show(asyncio.run(take.take_backup(request, session)), session, as_json=False)
     out, err = capsys.readouterr()
