@@ -80,6 +80,7 @@ class Coordinator:
         verify_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
             restart.
         before_outage: Is called before the first service stops.
+        after_outage: Is called once the API servers are ready, and the controllers have had the time to lead.
         after_api_stop: Is called while only etcd runs, and raises an error if the plan is no longer safe.
         after_etcd_start: Is called with the late masters once the members are verified.
         late: The masters that the operator has chosen to skip in this attempt. A later attempt restores them.
@@ -107,6 +108,7 @@ class Coordinator:
     wait_for_leaders: Callable[[VerifiedHash | None], Awaitable[bool]] | None = None
     verify_api: Callable[[VerifiedHash | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
     before_outage: Callable[[], None] | None = None
+    after_outage: Callable[[], None] | None = None
     after_api_stop: Callable[[], Awaitable[None]] | None = None
     after_etcd_start: Callable[[frozenset[str]], Awaitable[None]] | None = None
     late: frozenset[str] = frozenset()
@@ -243,6 +245,8 @@ class Coordinator:
                 await self.after_api_stop()
             if self.after_etcd_start and phase.name is PhaseName.START:
                 await self.after_etcd_start(self._late_masters.hosts)
+            if self.after_outage and phase.name is PhaseName.API:
+                self.after_outage()
         self._late_masters.require_none_late()
         return self.result
 

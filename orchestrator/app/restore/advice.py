@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Coroutine
 from dataclasses import dataclass, replace
+from typing import Self
 
 from orchestrator.app.replay.hint import describe_at_end, list_own_wals
 from orchestrator.app.restore.checks import CheckedRestore
@@ -22,6 +22,9 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.text import join_names, pluralize
+
+_CAUSE = "the cause of the outage"
+_SAVING = "what `--at end` would save"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,34 +49,47 @@ async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> 
     return plan.model_copy(update={"findings": findings, "wal_hint": wals.wal_hint, "lost": tuple(lost)})
 
 
-@contextmanager
-def advising_meanwhile(checked: CheckedRestore, cluster: Cluster, session: Session) -> Iterator[Callable[[], None]]:
-    """Print the advice as it comes, while the run copies the snapshot.
+class AdviceMeanwhile:
+    """Prints the advice as it comes, during a confirmed run that never waits for it.
 
-    This yields the function to call before anything stops. From then on, a diagnosis would blame the run itself.
+    The diagnosis ends before anything stops, because it would then blame the run itself. Without a quorum, the WALs
+    are read only after the outage, which that work would prolong. The run keeps them.
     """
 
-    def show(task: asyncio.Task[Advice]) -> None:
-        if not task.cancelled():
-            _print_advice(task.result(), session)
+    def __init__(self, checked: CheckedRestore, cluster: Cluster, session: Session) -> None:
+        self._checked = checked
+        self._cluster = cluster
+        self._session = session
+        self._tasks: dict[str, asyncio.Task[Advice]] = {}
 
-    tasks = {
-        "the cause of the outage": asyncio.create_task(_advise_on_outage(checked, cluster)),
-        "what `--at end` would save": asyncio.create_task(_advise_on_wals(checked, cluster)),
-    }
-    for task in tasks.values():
-        task.add_done_callback(show)
+    def __enter__(self) -> Self:
+        self._start(_CAUSE, _advise_on_outage(self._checked, self._cluster))
+        if self._checked.has_quorum:
+            self._start(_SAVING, _advise_on_wals(self._checked, self._cluster))
+        return self
 
-    def cancel_advice() -> None:
-        for subject, task in tasks.items():
-            if not task.cancelling() and task.cancel():
-                cluster.reporter.note(f"not checked: {subject}: the restore does not wait for it")
-
-    try:
-        yield cancel_advice
-    finally:
-        for task in tasks.values():
+    def __exit__(self, error_type: type[BaseException] | None, *_: object) -> None:
+        if error_type is None:
+            self.give_up()
+        for task in self._tasks.values():
             task.cancel()
+
+    def give_up(self) -> None:
+        for subject, task in self._tasks.items():
+            if not task.cancelling() and task.cancel():
+                self._cluster.reporter.note(f"not checked: {subject}: the restore does not wait for it")
+
+    def start_postponed(self) -> None:
+        if _SAVING not in self._tasks:
+            self._start(_SAVING, _advise_on_wals(self._checked, self._cluster))
+
+    def _start(self, subject: str, work: Coroutine[None, None, Advice]) -> None:
+        self._tasks[subject] = asyncio.create_task(work)
+        self._tasks[subject].add_done_callback(self._show)
+
+    def _show(self, task: asyncio.Task[Advice]) -> None:
+        if not task.cancelled():
+            _print_advice(task.result(), self._session)
 
 
 def _print_advice(advice: Advice, session: Session) -> None:
@@ -114,7 +130,7 @@ async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:
         return Advice()
     hint = await optional(_describe_savable_writes(checked, cluster), timeouts.ADVICE_S)
     if isinstance(hint, Unavailable):
-        what = f"what `--at end` would save: {hint.reason}"
+        what = f"{_SAVING}: {hint.reason}"
         return Advice((unchecked(Check.DIAGNOSIS, "", what, "plan with --at end to see it"),))
     return Advice(wal_hint=hint)
 

@@ -46,6 +46,10 @@ class CheckedRestore:
     def scan(self) -> SnapshotScan:
         return self.prepared.scan
 
+    @property
+    def has_quorum(self) -> bool:
+        return any(facts.member.has_quorum for facts in self.masters.values())
+
 
 async def check_restore(prepared: PreparedRestore, cluster: Cluster) -> CheckedRestore:
     """Raise RefusedError if a check blocks the restore."""

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.restore.advice import advising_meanwhile, with_advice
+from orchestrator.app.restore.advice import AdviceMeanwhile, with_advice
 from orchestrator.app.restore.planning import PlannedRestore, make_plan
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.restore.saved_plan import write_plan
@@ -97,8 +97,9 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     )
     if is_confirmed(session, cluster.inventory.left_out) and not request.dry_run:  # nobody reads advice before the run
         await confirm_restore(session, planned.preview.plan, rows)
-        with advising_meanwhile(planned.checked, cluster, session) as cancel_advice:
-            return await run_plan(cluster, planned.preview.plan, replace(attempt, before_outage=cancel_advice))
+        with AdviceMeanwhile(planned.checked, cluster, session) as advice:
+            attempt = replace(attempt, before_outage=advice.give_up, after_outage=advice.start_postponed)
+            return await run_plan(cluster, planned.preview.plan, attempt)
     preview = await _with_advice(planned, session)
     if request.dry_run:
         return replace(_with_commands(preview, session), rows=rows or ())

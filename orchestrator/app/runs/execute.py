@@ -119,6 +119,7 @@ class Attempt:
     past: Sequence[Event] = ()
     stored: Plan | None = None
     before_outage: Callable[[], None] | None = None
+    after_outage: Callable[[], None] | None = None
     needs_verified_api: bool = True
     overrides: frozenset[str] = frozenset()
     extension: type[RunExtension] = RunExtension
@@ -232,6 +233,7 @@ async def _run_attempt(
         wait_for_leaders=lambda verified_hash: wait_for_leaders(cluster, plan, verified_hash),
         verify_api=check.run if attempt.needs_verified_api else None,
         before_outage=attempt.before_outage,
+        after_outage=attempt.after_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
         after_etcd_start=disks.add_later_moves,
         late=cluster.late,

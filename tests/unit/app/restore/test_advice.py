@@ -69,9 +69,11 @@ async def test_confirmed_restore_prints_advice_during_the_run_and_waits_for_none
     hint_is_shown = asyncio.Event()
 
     async def run(cluster, plan, attempt):
-        cluster.reporter.note.side_effect = lambda _: hint_is_shown.set()
-        await hint_is_shown.wait()
+        await asyncio.sleep(0)  # the diagnosis begins
         attempt.before_outage()
+        cluster.reporter.note.side_effect = lambda _: hint_is_shown.set()
+        attempt.after_outage()
+        await hint_is_shown.wait()
         return [call.args[0] for call in cluster.reporter.note.call_args_list[-2:]]
 
     monkeypatch.setattr(diagnosis, "examine", hangs)
@@ -79,7 +81,7 @@ async def test_confirmed_restore_prints_advice_during_the_run_and_waits_for_none
     monkeypatch.setattr(commands, "run_plan", run)
     session.confirm = "prod-1"
     notes = await commands.restore(commands.RestoreRequest(REQUEST, RunOptions()), session)
-    assert notes == ["the hint", "not checked: the cause of the outage: the restore does not wait for it"]
+    assert notes == ["not checked: the cause of the outage: the restore does not wait for it", "the hint"]
 
 
 @pytest.mark.parametrize("fault", [raises, hangs])
