@@ -10,16 +10,15 @@ import re
 import yaml
 from yaml import MappingNode, Node, ScalarNode, SequenceNode
 
-from orchestrator.core.inventory.document import Fault, Mark, MarkedDocument, Path, Scalar, format_path
+from orchestrator.core.inventory.document import MAX_CHARACTERS, Fault, Mark, MarkedDocument, Path, Scalar, format_path
 
 _TAG_PREFIX = "tag:yaml.org,2002:"
 _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq", "merge", "value"}
 # An inventory of 1,000 hosts has about 10,000 nodes; aliases of aliases can expand to billions.
 _MAX_NODES = 200_000
 _MAX_DEPTH = 100
-_MAX_CHARACTERS = 32 << 20
 _TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values once its aliases are expanded"
-_TOO_LONG = f"exceeds the limit of {_MAX_CHARACTERS:,} characters once its aliases are expanded"
+_TOO_LONG = f"exceeds the limit of {MAX_CHARACTERS:,} characters once its aliases and paths are expanded"
 _TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias inside the block that it refers to"
 # An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
@@ -115,6 +114,7 @@ class _Reader:
         if len(path) > _MAX_DEPTH:
             raise _LimitError(_TOO_DEEP)
         self.values[path] = _mark(node.start_mark)
+        self._count_characters(sum(len(key) for key in path if isinstance(key, str)))  # any fault here repeats the path
         kind = node.tag.removeprefix(_TAG_PREFIX)
         if kind not in _KNOWN_TAGS and not (self._as_ansible and kind in ("!vault", "!unsafe")):
             self._add_fault(node, path, f"the tag {node.tag} is not supported; write the plain value")
@@ -161,10 +161,13 @@ class _Reader:
 
     def _scalar(self, node: ScalarNode) -> Scalar:
         """Each use of an alias makes a copy of its text."""
-        self._character_count += len(node.value)
-        if self._character_count > _MAX_CHARACTERS:
-            raise _LimitError(_TOO_LONG)
+        self._count_characters(len(node.value))
         return Scalar(node.value, node.tag.removeprefix(_TAG_PREFIX) if not node.style else "str")
+
+    def _count_characters(self, count: int) -> None:
+        self._character_count += count
+        if self._character_count > MAX_CHARACTERS:
+            raise _LimitError(_TOO_LONG)
 
     def _count_node(self) -> None:
         self._node_count += 1
@@ -172,7 +175,9 @@ class _Reader:
             raise _LimitError(_TOO_MANY)
 
     def _add_fault(self, node: Node, path: Path, text: str) -> None:
-        self.faults.append(Fault(_mark(node.start_mark), format_path(path), text))
+        fault = Fault(_mark(node.start_mark), format_path(path), text)
+        self._count_characters(len(fault.path) + len(fault.text))
+        self.faults.append(fault)
 
 
 def _failed_document(mark: Mark, text: str) -> MarkedDocument:

@@ -11,7 +11,7 @@ from collections import ChainMap
 from collections.abc import Iterator, Mapping, MutableMapping
 from dataclasses import replace
 
-from orchestrator.core.inventory.ansible_groups import MAX_SHELL_CHARACTERS, VAULT_MARKER, AnsibleInventory
+from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory
 from orchestrator.core.inventory.ansible_roles import (
     BASTIONS_PATTERN,
     GroupChoice,
@@ -199,7 +199,7 @@ class _HostReader:
         )
 
     def _split_arguments(self, name: str) -> list[str]:
-        if len(self._value(name)) > MAX_SHELL_CHARACTERS:
+        if len(self._value(name)) > _MAX_VALUE_LENGTH:  # each host splits them again, in quadratic time
             self.left_out[name] = "it is too long"
             return []
         try:

@@ -24,8 +24,8 @@ MAX_GROUPS = 2_000
 MAX_ENTRIES = 100_000
 """The limit on the hosts and child groups listed in all groups together, counting every repetition."""
 MAX_GROUP_DEPTH = 50
-MAX_SHELL_CHARACTERS = 500_000
-"""The limit on a text that `shlex` splits, which takes quadratic time. A system's CA bundle has about 220,000."""
+_MAX_LINE_CHARACTERS = 500_000
+"""`shlex` takes quadratic time for a host's line. A system's CA bundle has about 220,000."""
 VAULT_MARKER = "$ANSIBLE_VAULT"
 """The text that marks a value as encrypted with ansible-vault."""
 _RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
@@ -237,8 +237,8 @@ def _read_line(inventory: AnsibleInventory, group: AnsibleGroup, kind: str, line
         group.children.append(child)
     elif kind == "vars":
         group.variables.update([_split_assignment(line)])
-    elif len(line) > MAX_SHELL_CHARACTERS:
-        raise InvalidValueError(f"it exceeds the limit of {MAX_SHELL_CHARACTERS:,} characters")
+    elif len(line) > _MAX_LINE_CHARACTERS:
+        raise InvalidValueError(f"it exceeds the limit of {_MAX_LINE_CHARACTERS:,} characters")
     else:
         pattern, *words = shlex.split(line, comments=True) if re.search(r"[\"'#\\]", line) else line.split()
         inventory.add_hosts(group, pattern, dict(map(_split_assignment, words)))

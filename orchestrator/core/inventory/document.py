@@ -25,6 +25,9 @@ from orchestrator.formats import NEWER_RELEASE_MESSAGE
 Path = tuple[str | int, ...]
 """The keys and list indexes that lead from the root of a document to one value."""
 
+MAX_CHARACTERS = 32 << 20
+"""The limit on a document's text, in which whatever is repeated or inherited counts each time."""
+
 _PYDANTIC_PATH_TAGS = ("[key]", "[word]", "[hook]")
 """Tags that pydantic adds to an error's path, for example for the alternatives of a union. They are not keys."""
 _WHOLE_NUMBER = re.compile(r"-?(0|[1-9][0-9]{0,17})")

@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from orchestrator.core.inventory.declared import InventoryDocument, Units
 from orchestrator.core.inventory.defaults import complete_policies
 from orchestrator.core.inventory.document import (
+    MAX_CHARACTERS,
     Fault,
     MarkedDocument,
     Path,
@@ -95,6 +96,11 @@ def parse_inventory(document: MarkedDocument, source: str, distros: Mapping[str,
     entries = _host_entries(document.data)
     if len(entries) > MAX_HOSTS:
         raise UsageError(f"{source} exceeds the limit of {MAX_HOSTS:,} hosts")
+    characters = 0
+    for entry in entries:
+        characters += len(str(entry.settings))
+        if characters > MAX_CHARACTERS:
+            raise UsageError(f"{source} exceeds the limit of {MAX_CHARACTERS:,} characters in its hosts' settings")
     faults = [*document.faults, *_model_faults(document, distros), *_misplaced_api_servers(document, distros)]
     for rule in (_duplicate_names, _duplicate_addresses, _duplicate_nodes, _invalid_jumps):
         faults += rule(entries, document)
