@@ -22,6 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 
 from harness.commands import LabError, each, run
@@ -35,10 +36,11 @@ from tools.bench.link import Link, distant_hosts
 from tools.bench.machine import describe_machine, load_average, shaped
 from tools.bench.real import seed
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
-from tools.bench.real_variants import Bench, restart_workers, run_product
+from tools.bench.real_variants import MILESTONES, Bench, restart_workers, run_product
 from tools.bench.turns import run_in_turns
 
 OURS, SCRIPT = "orchestrator", "minimal script"
+_PARTS = (*MILESTONES.values(), "start the API servers", "afterwards: check the Nodes, the watches and the workloads")
 _KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; while pgrep -x '{API}|etcd'; do sleep 0.05; done"
 _SWAP = f"rm -rf {DATA}/member && mv {DATA}/new/member {DATA}/member && rmdir {DATA}/new"
 _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=notrunc && pkill -9 -x etcd"
@@ -46,9 +48,18 @@ _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=not
 
 @dataclass(frozen=True, slots=True)
 class Round:
+    """Times since the first command. Only the product has ``milestones_s``."""
+
     variant: str
     ready_s: float
     placed_s: float
+    ended_s: float
+    milestones_s: tuple[float, ...]
+
+    @property
+    def parts_s(self) -> list[float]:
+        """The duration of each of the ``_PARTS``."""
+        return [end - start for start, end in pairwise((0, *self.milestones_s, self.ready_s, self.ended_s))]
 
 
 def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
@@ -95,13 +106,14 @@ def run_round(bench: Bench, name: str) -> Round:
         ready_s = time.monotonic() - started_s
         first_pod.place()
         placed_s = time.monotonic() - started_s
-        future.result()
+        reported = future.result()
+        ended_s = time.monotonic() - started_s
     first_pod.remove()
     if name == SCRIPT:
         restart_workers(bench)
     real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
     scene.wait_pods("kept", 2)
-    return Round(name, ready_s, placed_s)
+    return Round(name, ready_s, placed_s, ended_s, reported.milestones_s if reported else ())
 
 
 def compare_with_script(real: RealCluster) -> None:
@@ -129,6 +141,13 @@ def compare_with_script(real: RealCluster) -> None:
     print_comparison("disaster-vs-script", [(result.variant, result.ready_s) for result in results])
     print("\nuntil a new Deployment's pod has a node")
     print_comparison("first-pod-vs-script", [(result.variant, result.placed_s) for result in results])
+    print_parts([result for result in results if result.variant == OURS])
+
+
+def print_parts(rounds: list[Round]) -> None:
+    print("\n| part | median |\n| --- | --: |")
+    for part, *seconds in zip(_PARTS, *(result.parts_s for result in rounds), strict=True):
+        print(f"| {part} | {statistics.median(seconds):.1f} |")
 
 
 def print_comparison(label: str, results: list[tuple[str, float]]) -> None:

@@ -102,7 +102,6 @@ def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> Non
     variants = {
         "plan with bump_revision: off": ["plan", "-i", str(without_bump(inventory))],
         "plan": plan,
-        "plan --protect": [*plan, "--protect"],
     }
     options = ["--override", "quorum-healthy", "--quiet"]
 

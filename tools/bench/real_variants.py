@@ -23,6 +23,15 @@ from harness.laptop import Laptop
 from harness.real.scene import Scene
 from tools.bench.real_steps import SNAPSHOT, TOOL, steps
 
+MILESTONES = {
+    "waiting until no older step": "start, connect, check the hosts and plan",
+    " claim: ": "wait until no older step is running",
+    " stop: ": "claim and stage",
+    " start: ": "stop and swap",
+    " api: ": "start and verify etcd",
+}
+"""Words of a restore's progress output, each with the part of the work that has ended when they appear."""
+
 
 @dataclass(frozen=True, slots=True)
 class Bench:
@@ -42,10 +51,15 @@ class Bench:
 
 @dataclass(frozen=True, slots=True)
 class ReportedResult:
-    """What a variant measured itself, if anything: its outage, and the time from pressing Enter to its proof."""
+    """What a variant measured itself, if anything: its outage, and when it printed each of the ``MILESTONES``."""
 
     outage_s: float | None = None
-    proof_s: float | None = None
+    milestones_s: tuple[float, ...] = ()
+
+    @property
+    def proof_s(self) -> float | None:
+        """The time from pressing Enter until etcd is verified."""
+        return self.milestones_s[-1] if self.milestones_s else None
 
 
 Variant = Callable[[Bench], ReportedResult]
@@ -63,11 +77,14 @@ def run_product(bench: Bench) -> ReportedResult:
         Laptop(Path(home), None).start(*restore, "--json", logs_steps=False) as process,
     ):
         started_s = time.monotonic()
-        process.until(" api: ")
-        proof_s, result = time.monotonic() - started_s, process.end()
+        milestones_s = []
+        for words in MILESTONES:
+            process.until(words)
+            milestones_s.append(time.monotonic() - started_s)
+        result = process.end()
     if result.code != 0:
         raise LabError(str(result))
-    return ReportedResult(float(json.loads(result.out)["outage_s"]), proof_s)
+    return ReportedResult(float(json.loads(result.out)["outage_s"]), tuple(milestones_s))
 
 
 def run_product_with_gnu(bench: Bench) -> ReportedResult:
