@@ -1,12 +1,10 @@
-"""ClusterRoleBindings, as the API server stores them. Source: k8s.io/api, rbac/v1/generated.proto."""
+"""ClusterRoleBindings, as the API server stores them."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
-from orchestrator.kubernetes.fields import Field, get_messages, get_text, open_object
-
-_NAME = Field(3, "name")
+from orchestrator.kubernetes.outlines import read_outline
 
 
 class Grant(NamedTuple):
@@ -19,7 +17,5 @@ class Grant(NamedTuple):
 
 def read_grants(value: bytes) -> list[Grant]:
     """Read a ClusterRoleBinding. Raises ``ObjectError``."""
-    binding = open_object(value)
-    role = get_text(binding, Field(3, "roleRef"), _NAME)
-    subjects = get_messages(binding, Field(2, "subjects"))
-    return [Grant(role, get_text(subject, Field(1, "kind")), get_text(subject, _NAME)) for subject in subjects]
+    binding = read_outline("ClusterRoleBinding", value, checks_text=True)
+    return [Grant(binding.roleRef.name, subject.kind, subject.name) for subject in binding.subjects]
