@@ -12,6 +12,7 @@ from yaml.representer import SafeRepresenter
 from yaml.resolver import Resolver
 
 _FAST_DUMPER = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+_RESOLVER = Resolver()
 _TEXT_TAG = "tag:yaml.org,2002:str"
 _NEEDS_QUOTES = re.compile(r"^([-+._]*[0-9].*|[yn]|[-+]?\.(inf|nan))\Z|[\x85\u2028\u2029]", re.IGNORECASE)
 """Matches strings that PyYAML may leave unquoted, but that kubectl would then misread.
@@ -61,7 +62,7 @@ def _events(value: object) -> Iterator[yaml.Event]:
             yield _scalar_event(node.tag, node.value, node.style)
 
 
-@lru_cache(maxsize=1024)
+@lru_cache(maxsize=8192)
 def _text_event(text: str) -> yaml.ScalarEvent:
     """Write a text of several lines in block style, as kubectl does."""
     style = None
@@ -74,5 +75,5 @@ def _text_event(text: str) -> yaml.ScalarEvent:
 
 def _scalar_event(tag: str, text: str, style: str | None) -> yaml.ScalarEvent:
     """Tell the emitter whether the text has the right type without quotes, and with them."""
-    plain_tag = Resolver().resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
+    plain_tag = _RESOLVER.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
     return yaml.ScalarEvent(None, tag, (plain_tag == tag, tag == _TEXT_TAG), text, style=style)

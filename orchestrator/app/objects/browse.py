@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.adapters.screen.layout import print_pairs
@@ -82,12 +82,13 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
     if any(encryption_key_name(entry.value) for entry in stored):
         await keys.fetch()
     with interruptible():
-        objects = list(reading.decode_objects(stored, keys.known, secrets=request.show_secrets))
-        gaps = Gaps()
-        if request.for_apply:
-            gaps = find_gaps(objects, store, damage, session.warn)
-            objects = list(reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name)))
-        return _export(objects, gaps, request.output_format, session)
+        decoded = reading.decode_objects(stored, keys.known, secrets=request.show_secrets)
+        if not request.for_apply:
+            return _export(decoded, Gaps(), request.output_format, session)
+        objects = list(decoded)
+        gaps = find_gaps(objects, store, damage, session.warn)
+        prepared = reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name))
+        return _export(list(prepared), gaps, request.output_format, session)
 
 
 async def _load(request: SnapshotRequest, session: Session, keys: KeySource | None = None) -> Path:
@@ -118,21 +119,38 @@ def _without_secrets(stored: list[StoredObject], session: Session) -> list[Store
     return others
 
 
-def _export(objects: list[SnapshotObject], gaps: Gaps, output_format: str, session: Session) -> Export:
-    readable = [entry for entry in objects if not entry.fault and entry.key not in gaps.held_back]
-    if output_format == "yaml":
-        text = "---\n".join(unknown_field_comments(entry.unknown) + write_yaml(entry.value) for entry in readable)
-    else:
-        values = [entry.value for entry in readable]
-        document: Any = values[0] if len(values) == 1 else {"apiVersion": "v1", "kind": "List", "items": values}
-        text = json.dumps(document, indent=2, sort_keys=True, ensure_ascii=False) + "\n"
-    for entry in readable:
-        if paths := ", ".join(field.path for field in entry.unknown):
-            name = f"{entry.key.resource} {entry.key.full_name}"
-            session.warn(f"{name}: unknown fields appear only as YAML comments: {paths}")
-    faults = [f"{entry.key.resource} {entry.key.full_name}: {entry.fault}" for entry in objects if entry.fault]
+def _export(objects: Iterable[SnapshotObject], gaps: Gaps, output_format: str, session: Session) -> Export:
+    """Keep only the text of each object. A decoded object takes several times as much memory."""
+    texts = []
+    faults = []
+    for entry in objects:
+        name = f"{entry.key.resource} {entry.key.full_name}"
+        if entry.fault:
+            faults.append(f"{name}: {entry.fault}")
+        elif entry.key not in gaps.held_back:
+            texts.append(_object_text(entry, output_format))
+            if paths := ", ".join(field.path for field in entry.unknown):
+                session.warn(f"{name}: unknown fields appear only as YAML comments: {paths}")
+    text = "---\n".join(texts) if output_format == "yaml" else _json_list(texts)
     if gaps.problems:
         problems = (*truncate_list(gaps.problems), *truncate_list(faults))
         return Export(text, RefusedError(one_per_line("the export is incomplete", problems)))
     message = one_per_line(f"cannot read {pluralize(len(faults), 'object')}", truncate_list(faults))
     return Export(text, RefusedError(message) if faults else None)
+
+
+def _object_text(entry: SnapshotObject, output_format: str) -> str:
+    if output_format == "yaml":
+        return unknown_field_comments(entry.unknown) + write_yaml(entry.value)
+    return json.dumps(entry.value, indent=2, sort_keys=True, ensure_ascii=False)
+
+
+def _json_list(texts: list[str]) -> str:
+    """Return the only object, or else a List, as kubectl does."""
+    if len(texts) == 1:
+        return f"{texts[0]}\n"
+    items = "[]"
+    if texts:
+        indented = ",\n".join(texts).replace("\n", "\n    ")  # JSON has no line break inside a string
+        items = f"[\n    {indented}\n  ]"
+    return f'{{\n  "apiVersion": "v1",\n  "items": {items},\n  "kind": "List"\n}}\n'

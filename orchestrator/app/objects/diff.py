@@ -79,9 +79,9 @@ def compare_fields(
         for row in rows
         for name in row.changed.names
     ]
-    before, after = (_decode_selected(store, new.prefix, frozenset(changed), keys) for store in (old, new))
-    for key in changed:
-        old_object, new_object = before[key], after[key]
+    before, after = (_collect(store, new.prefix, frozenset(changed)) for store in (old, new))
+    for key in changed:  # all decoded objects together could take gigabytes
+        old_object, new_object = decode_objects([before[key], after[key]], keys, secrets=True)
         key_fields = key._asdict()
         if fault := old_object.fault or new_object.fault:
             yield ChangedObject(**key_fields, fault=fault), (old_object if old_object.fault else new_object).needs_key
@@ -96,14 +96,12 @@ def _with_unknown_fields(decoded: SnapshotObject) -> dict[str, Json]:
     return {**decoded.value, "(unknown)": {field.path: list(field.values) for field in decoded.unknown}}
 
 
-def _decode_selected(
-    store: ObjectStore, prefix: bytes, object_keys: frozenset[ObjectKey], keys: EncryptionKeys
-) -> dict[ObjectKey, SnapshotObject]:
+def _collect(store: ObjectStore, prefix: bytes, object_keys: frozenset[ObjectKey]) -> dict[ObjectKey, StoredObject]:
     if not object_keys:
         return {}
     collector = _ObjectCollector(prefix, object_keys)
     store.scan(collector)
-    return {decoded.key: decoded for decoded in decode_objects(collector.objects, keys, secrets=True)}
+    return {stored.key: stored for stored in collector.objects}
 
 
 class _ObjectCollector:
