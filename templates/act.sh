@@ -29,7 +29,9 @@ write_exit() { echo "$code" >"$dir/exit.part"; } 2>/dev/null
 run_action() { # STEP TIMEOUT_S LEAVES_DAEMON
     dir=$state/$run/steps/$1/$attempt
     # Only the newest attempt may change anything. This fences off a laptop that another one has replaced.
-    [ "$(cat "$state/$run/attempt")" = "$attempt" ] || exit 0
+    newest=''
+    read -r newest <"$state/$run/attempt"
+    [ "$newest" = "$attempt" ] || exit 0
     # An action runs once per attempt, however often it is started.
     if [ -e "$dir/started" ]; then exit 0; fi
     write_started || exit 1
@@ -53,7 +55,8 @@ run_action() { # STEP TIMEOUT_S LEAVES_DAEMON
     return "$code"
 }
 
-boot=$(cat /proc/sys/kernel/random/boot_id) since=$(start_time $$)
+read -r boot </proc/sys/kernel/random/boot_id
+since=$(start_time $$)
 # The host's lock lets only one sequence of actions run at a time.
 exec 9>>"$state/lock"
 flock 9

@@ -80,9 +80,14 @@ list_actions() { # STATE RUN: prints the state of every attempt at every step.
     done
 }
 
+print_result() { # DIRECTORY. Here and below, `read` saves a process in each step of the outage.
+    read -r exit_code <"$1/exit"
+    echo "ended $exit_code"
+}
+
 action_state() { # DIRECTORY: prints the state of one attempt at one step, from its files `started` and `exit`.
     if [ -s "$1/exit" ]; then # An empty file is not a result.
-        echo "ended $(cat "$1/exit")"
+        print_result "$1"
     elif [ ! -e "$1/started" ]; then
         echo "waiting -"
     else
@@ -90,7 +95,7 @@ action_state() { # DIRECTORY: prints the state of one attempt at one step, from 
         if process_is_alive "$boot" "$pid" "$since"; then
             echo "running -"
         elif [ -s "$1/exit" ]; then # The action finished between the two tests.
-            echo "ended $(cat "$1/exit")"
+            print_result "$1"
         else
             echo "died -"
         fi
@@ -110,7 +115,7 @@ act() {
         dir=$state/$run/steps/$1/$attempt
         wait_for_action
         echo "$outcome"
-        if [ -e "$dir/log" ]; then
+        if [ -s "$dir/log" ]; then
             { tail -c 4096 "$dir/log"; echo; } | sed 's/^/ /'
         fi
         [ "$outcome" = "ended 0" ] || return 0
@@ -169,7 +174,8 @@ wait_for_action() { # Sets `outcome` for the action in `dir`. Waits for `tenths_
             outcome="running -"
             ;;
         esac
-        newest=$(cat "$state/$run/attempt")
+        newest=''
+        read -r newest <"$state/$run/attempt"
         if [ "$newest" != "$attempt" ] && [ ! -e "$dir/started" ]; then
             outcome="fenced $newest"
             break
