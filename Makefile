@@ -28,7 +28,8 @@ Soak:
   make real-soak       check on generated faults in files and flags: RUNS=30 SEED=1
   make fuzz            the parsers: SECONDS=60
 Measure (see docs/benchmarks.md):
-  make bench-real      the outage of a restore; also bench-disks, -transfer, -objects, -plan, -replay, -wal
+  make bench-commands  CPU time and memory of the commands, at two sizes; TEAMS=30 is a quick try
+  make bench-real      the outage of a restore; also bench-disks, -transfer, -objects, -plan, -wal
   make bench-services  failed requests to Services, against a manual restore
   make bench-disaster  recovery from a lost quorum, against a script; MS=100 for a distant laptop
   make bench-wide      many workers behind a bastion, over a thin and a fast uplink: WORKERS=24 MS=100 MBIT_S=0.5

@@ -1,15 +1,15 @@
 # Each benchmark prints its results; docs/benchmarks.md has the current ones.
+# make bench-commands  CPU and memory of the commands at two sizes, beside their peers (TEAMS=30 is a quick try; SHAPE=custom)
 # make bench-services  failed requests to Services: orchestrator, a manual restore, deleting the same pods (ROUNDS, VARIANTS)
 # make bench-disks     downtime of applications whose disks a restore moves back, against Kubernetes' own move
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)
 # make bench-disaster  recovery time after quorum loss: orchestrator, a minimal SSH script; dead masters (CASE=dead); MS adds a delay
 # make bench-wide      many workers behind a bastion, restored over a thin and a fast uplink (WORKERS, MS, MBIT_S)
 # make bench-transfer  copy one file to every master over a slow link: orchestrator, scp, Ansible (SIZE, MBIT_S)
-# make bench-objects   `recover` of 5,000 objects against `kubectl create`; `snapshot diff` against `inspect` (5 minutes)
+# make bench-objects   `recover` of 5,000 objects against `kubectl create` (4 minutes)
 # make bench-plan      CPU and memory of `plan` with 50,000 pods, also after autoscaling (CASE=autoscaled; ROUNDS=1 is a quick try)
-# make bench-replay    `snapshot replay` of five WAL segments against a real etcd, `changes` and `--undo` (CASE=changes; SCALE=0.02 is a quick try)
 # make bench-wal       how fast an idle cluster fills the WAL (7 minutes)
-BENCHES := bench-services bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-replay bench-wal
+BENCHES := bench-commands bench-services bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-wal
 
 .PHONY: $(BENCHES)
 bench-transfer: export LAB ?= bench

@@ -1,4 +1,4 @@
-"""`make bench-objects`: `recover` against `kubectl create`, and `snapshot diff` against `inspect`.
+"""`make bench-objects`: `recover` against `kubectl create`.
 
 `recover` and `kubectl create` create the same ConfigMaps on a real control plane on loopback, each in a namespace that
 does not exist yet. `recover` runs twice: with `--kubeconfig`, and through a master behind an sshd on loopback.
@@ -18,22 +18,20 @@ from pathlib import Path
 
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import NAME, ControlPlane, master_inventory
-from harness.snapshots import make_snapshot
 from harness.sshd import Sshd
-from tools.bench.machine import BYTECODE_ENVIRONMENT, SNAPSHOTS, describe_machine, load_average
+from tools.bench.machine import BYTECODE_ENVIRONMENT, describe_machine, load_average
 
-OBJECTS, BALLAST_MB, DIFFERING = 5000, 190, 450_000
+OBJECTS = 5000
+BALLAST_MB = 190
 OURS = (sys.executable, "-m", "orchestrator")
 
 
-def time_command(*argv: str | Path, path: str = "") -> tuple[float, float]:
-    """Return the wall clock and CPU time of a command."""
+def time_command(*argv: str | Path, path: str = "") -> float:
+    """Return how many seconds a command takes."""
     environment = BYTECODE_ENVIRONMENT | {"PATH": f"{path}:{os.environ['PATH']}"} if path else BYTECODE_ENVIRONMENT
-    before, started = os.times(), time.monotonic()
+    started = time.monotonic()
     subprocess.run(argv, check=True, stdout=subprocess.DEVNULL, env=environment)
-    after = os.times()
-    cpu_s = after.children_user + after.children_system - before.children_user - before.children_system
-    return time.monotonic() - started, cpu_s
+    return time.monotonic() - started
 
 
 def write_manifests(path: Path, namespace: str, texts: Iterable[str]) -> Path:
@@ -52,17 +50,17 @@ def bench_recover(directory: Path) -> None:
         kubectl = (binaries["kubectl"], f"--kubeconfig={plane.kubeconfig}", "create", "--filename")
         ballast = (base64.b64encode(os.urandom(750_000)).decode() for _ in range(BALLAST_MB))
         time_command(*kubectl, write_manifests(directory / "ballast.json", "ballast", ballast))
-        kubectl_s, _ = time_command(*kubectl, write_manifests(directory / "shop.json", "shop", ["x" * 1000] * OBJECTS))
+        kubectl_s = time_command(*kubectl, write_manifests(directory / "shop.json", "shop", ["x" * 1000] * OBJECTS))
         snapshot = plane.snapshot(directory / "snapshot.db")
         plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
         options = ("--kubeconfig", plane.kubeconfig, "--snapshot", snapshot, "-n", "shop", "--confirm", NAME)
-        recover_s, _ = time_command(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
+        recover_s = time_command(*OURS, "recover", *options, path=str(binaries["kubectl"].parent))
         recovered = plane.kubectl("get", "configmaps", "--namespace=shop", "--output=name").count("/object-")
         plane.kubectl("delete", "namespace", "shop", "--timeout=300s")
         server = Sshd.make(directory / "sshd")
         try:
             inventory = master_inventory(plane, server, directory)
-            master_s, _ = time_command(*OURS, "recover", "-i", inventory, *options[2:])
+            master_s = time_command(*OURS, "recover", "-i", inventory, *options[2:])
         finally:
             server.stop()
     print(f"{recovered:,} objects out of {snapshot.stat().st_size / 1e6:.0f} MB: ", end="")
@@ -70,19 +68,10 @@ def bench_recover(directory: Path) -> None:
     print(f"through a master {master_s:.1f} s, with --kubeconfig {recover_s:.1f} s, ratio {master_s / recover_s:.2f}")
 
 
-def bench_diff() -> None:
-    large, small = (make_snapshot(SNAPSHOTS, keys=keys, value_bytes=200) for keys in (DIFFERING, 100))
-    _, inspect_s = time_command(*OURS, "snapshot", "inspect", large, "--quiet")
-    _, diff_s = time_command(*OURS, "snapshot", "diff", large, small, "--quiet")
-    print(f"{DIFFERING:,} differing objects: ", end="")
-    print(f"diff {diff_s:.1f} s of CPU, inspect {inspect_s:.1f} s, ratio {diff_s / inspect_s:.2f}")
-
-
 def main() -> int:
     print(describe_machine(load_average()))
     with tempfile.TemporaryDirectory() as directory:
         bench_recover(Path(directory))
-    bench_diff()
     return 0
 
 

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import os
 import subprocess
+import tempfile
 import threading
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from typing import IO
 
 from tools.bench.machine import BYTECODE_ENVIRONMENT
 
 SAMPLE_S = 0.01
+_SHOWN_BYTES = 3000
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,12 +27,33 @@ class ProcessUsage:
     anonymous_bytes: int
 
 
+@dataclass(frozen=True, slots=True)
+class Measurement:
+    """One of our commands, and the other program that does the most similar job."""
+
+    name: str
+    usage: ProcessUsage
+    peer: str = ""
+    peer_usage: ProcessUsage | None = None
+
+
 def measure_command(
     argv: list[str], environment: Mapping[str, str] = BYTECODE_ENVIRONMENT, cwd: Path | None = None
 ) -> ProcessUsage:
-    """Run a command and measure it. Raises CalledProcessError if it fails."""
-    started, peaks = time.monotonic(), [0]
-    process = subprocess.Popen(argv, stdout=subprocess.DEVNULL, env=environment, cwd=cwd)
+    """Run a command and measure it. Raises CalledProcessError, with the end of its output, if it fails."""
+    with tempfile.TemporaryFile() as output:
+        try:
+            return _measure(argv, environment, cwd, output)
+        except subprocess.CalledProcessError as error:
+            output.seek(max(0, output.tell() - _SHOWN_BYTES))
+            error.add_note(output.read().decode(errors="replace"))
+            raise
+
+
+def _measure(argv: list[str], environment: Mapping[str, str], cwd: Path | None, output: IO[bytes]) -> ProcessUsage:
+    started = time.monotonic()
+    peaks = [0]
+    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, cwd=cwd)
     ended = threading.Event()
 
     def watch() -> None:

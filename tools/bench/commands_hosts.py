@@ -1,0 +1,152 @@
+"""Measure the commands that need hosts, on the demo's cluster with one master and one worker.
+
+That cluster exists only inside its own namespaces, so this module starts itself there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pickle
+import shlex
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from harness.laptop import PROGRAM
+from harness.real.hosts import log_progress
+from harness.snapshots import ETCDCTL, delete_operation
+from tools.bench.commands_workload import Recording
+from tools.bench.usage import Measurement, ProcessUsage, measure_command
+from tools.demo import etcd, laptop
+from tools.demo.cluster import NAME, Cluster, hosts
+from tools.demo.hosts import LAPTOP_NAMESPACES, NamespaceSite, host_path
+from tools.demo.story import LIST_ETCD, DemoScenario
+
+_BUSY_SHARE = 20
+"""One team in this many has had its working day since the backup."""
+_FOLDER = "/var/backups/etcd"
+_OLD_BACKUPS = 720
+
+
+def measure_on_hosts(recording: Recording, teams: int) -> list[Measurement]:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # a plan refuses hosts whose files are in memory
+        exchange = Path(directory, "exchange")
+        exchange.write_bytes(pickle.dumps((recording, teams)))
+        subprocess.run([*LAPTOP_NAMESPACES, sys.executable, "-m", __name__, exchange], check=True)
+        measurements: list[Measurement] = pickle.loads(exchange.read_bytes())
+    return measurements
+
+
+class _Operator:
+    """Runs commands on the demo's laptop, and keeps their measurements."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.measurements: list[Measurement] = []
+        self._cluster = cluster
+        self._master = cluster.masters[0]
+
+    async def measure(self, name: str, *options: str) -> None:
+        self.measurements.append(Measurement(f"`{name}`", await self.run(*name.split(), *options)))
+
+    async def run(self, *arguments: str) -> ProcessUsage:
+        usage = await self._measure_process(str(PROGRAM), *arguments)
+        log_progress(f"{usage.cpu_s:.1f} s of CPU: {shlex.join(arguments)}")
+        return usage
+
+    async def _measure_process(self, *argv: str) -> ProcessUsage:
+        environment = laptop.environment(self._cluster)
+        environment.pop("PYTHONDONTWRITEBYTECODE", None)
+        return await asyncio.to_thread(measure_command, list(argv), environment, self._cluster.laptop)
+
+    async def measure_backup(self) -> None:
+        endpoint = f"--endpoints=https://{self._master.address}:{etcd.PORT}"
+        credentials = ("--cacert=ca.crt", "--cert=client.crt", "--key=client.key")
+        peer = await self._measure_process(str(ETCDCTL), endpoint, *credentials, "snapshot", "save", "peer.db")
+        before_s = await self._scripts_cpu_s()
+        usage = await self.run("backup", "--to", "backups")
+        self.measurements.append(Measurement("`backup`", usage, "`etcdctl snapshot save`", peer))
+        await self._add_scripts("its scripts on the master", before_s)
+
+    async def measure_jobs(self) -> None:
+        self._write_old_backups()
+        for job, name in (("backup", "backup"), ("wal", "WAL")):
+            before_s = await self._scripts_cpu_s()
+            await self._cluster.run(self._master, f"systemctl start orchestrator-{job}-{NAME}.service")
+            await self._add_scripts(f"a master's {name} job", before_s)
+
+    def _write_old_backups(self) -> None:
+        """Give the schedule's backup hourly predecessors. They are hard links, which need no space."""
+        folder = host_path(self._cluster.site, self._master, _FOLDER)
+        backup = next(folder.glob("*.db"))
+        for hours in range(1, _OLD_BACKUPS):
+            stamp = time.strftime("%Y%m%dt%H%M%Sz", time.gmtime(time.time() - hours * 3600))
+            old = folder / f"{NAME}-{stamp}.db"
+            old.hardlink_to(backup)
+            old.with_suffix(".json").write_text(backup.with_suffix(".json").read_text().replace(backup.stem, old.stem))
+
+    async def _add_scripts(self, name: str, before_s: float) -> None:
+        cpu_s = await self._scripts_cpu_s() - before_s
+        self.measurements.append(Measurement(name, ProcessUsage(wall_s=0, cpu_s=cpu_s, anonymous_bytes=0)))
+
+    async def _scripts_cpu_s(self) -> float:
+        """Return the CPU time of the master's ended sessions. They are children of its init (proc(5), `cutime`)."""
+        stat = await self._cluster.run(self._master, "sleep 1; cat /proc/1/stat")
+        user, system = stat.rpartition(")")[2].split()[13:15]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def _write(member: etcd.Member, writes: dict[bytes, bytes | None]) -> None:
+    member.put({key.decode(): value for key, value in writes.items() if value is not None})
+    deleted = [key.decode() for key, value in writes.items() if value is None]
+    if deleted:
+        member.call("/v3/kv/txn", {"success": [delete_operation(key) for key in deleted]})
+
+
+async def _measure(cluster: Cluster, recording: Recording, teams: int) -> list[Measurement]:
+    await DemoScenario(cluster, keys=0).bring_up()
+    master = cluster.masters[0]
+    member = cluster.member(master)
+    for team in range(teams):
+        await asyncio.to_thread(_write, member, dict(recording.objects_of(team)))
+
+    operator = _Operator(cluster)
+    await operator.measure("init", f"root@{master.address}", "--name", NAME)
+    await operator.measure_backup()
+    await operator.measure("backup list", "backups")
+    for team in range(0, teams, _BUSY_SHARE):
+        await asyncio.to_thread(_write, member, dict(recording.day_of(team)))
+    await operator.measure("check")
+
+    confirmed = ("--confirm", NAME)
+    source = ("--snapshot", str(next(cluster.laptop.glob("backups/*.db"))), "--override", "quorum-healthy")
+    await operator.measure("plan", *source)
+    await operator.measure("restore", *source, *confirmed)
+    for name in ("status", "runs", "report"):
+        await operator.measure(name)
+    await operator.measure("rollback", "--override", "quorum-healthy", *confirmed)
+    await operator.measure("finish", *confirmed)
+
+    retention = ("--keep", str(2 * _OLD_BACKUPS), "--override", "schedule-room")
+    await operator.measure("backup schedule", "--wal", "--folder", _FOLDER, *retention, *confirmed)
+    await operator.measure_jobs()
+    await operator.measure("backup status")
+
+    await cluster.run(master, f"systemctl stop kublr kublr-kubelet && {LIST_ETCD} -q | xargs docker rm -f")
+    await operator.measure("salvage", "--to", "salvaged.db")
+    return operator.measurements
+
+
+async def _main(exchange: Path) -> None:
+    cluster = Cluster(NamespaceSite(exchange.parent, hosts(NamespaceSite.subnet, masters=1, workers=1)))
+    try:
+        measurements = await _measure(cluster, *pickle.loads(exchange.read_bytes()))
+    finally:
+        await cluster.switch_off()
+    exchange.write_bytes(pickle.dumps(measurements))
+
+
+if __name__ == "__main__":
+    asyncio.run(_main(Path(sys.argv[1])))
