@@ -1,7 +1,7 @@
 """Read the metadata that tells who wrote a built-in object, and what it belongs to.
 
-`changes` needs nothing else of a created or deleted object. The `protobuf` package decodes it in C, several times as
-fast as `schema`.
+`changes` needs nothing else of a created or deleted object. Its outline is decoded several times as fast as `schema`
+decodes the object.
 """
 
 from __future__ import annotations
@@ -11,25 +11,10 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any
 
-from google.protobuf.message import DecodeError
-
-from orchestrator.etcd.descriptors import message_classes
-from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outlines import Outline, as_mapping, read_outline
 
 Json = Any
-
-_MESSAGES = {
-    "Envelope": "2 raw Object",
-    "Object": "1 metadata Metadata",
-    "Metadata": "1 name string, 5 uid string, 8 creationTimestamp Time, 9 deletionTimestamp Time, 11 labels []Entry, "
-    "12 annotations []Entry, 13 ownerReferences []Owner, 17 managedFields []Manager",
-    "Time": "1 seconds int64",
-    "Entry": "1 key string, 2 value string",
-    "Owner": "1 kind string, 3 name string, 4 uid string, 5 apiVersion string, 6 controller bool",
-    "Manager": "1 manager string, 2 operation string, 4 time Time, 7 fieldsV1 Fields, 8 subresource string",
-    "Fields": "1 raw bytes",
-}
-_ENVELOPE = message_classes(_MESSAGES, checks_text=True)["Envelope"]
 
 
 def read_metadata(value: bytes) -> dict[str, Json]:
@@ -37,24 +22,24 @@ def read_metadata(value: bytes) -> dict[str, Json]:
 
     The caller must not change the result, because objects share their `fieldsV1`.
     """
+    metadata = read_outline("Authorship", value, checks_text=True).metadata
     try:
-        metadata = _ENVELOPE.FromString(value[len(PROTOBUF_PREFIX) :]).raw.metadata
         fields = {
             "name": metadata.name,
             "uid": metadata.uid,
             "creationTimestamp": _time(metadata.creationTimestamp.seconds),
             "deletionTimestamp": _time(metadata.deletionTimestamp.seconds),
-            "labels": {entry.key: entry.value for entry in metadata.labels[:]},
-            "annotations": {entry.key: entry.value for entry in metadata.annotations[:]},
+            "labels": as_mapping(metadata.labels[:]),
+            "annotations": as_mapping(metadata.annotations[:]),
             "ownerReferences": [_owner(owner) for owner in metadata.ownerReferences[:]],
             "managedFields": [_manager(entry) for entry in metadata.managedFields[:]],
         }
-    except (DecodeError, ValueError, OverflowError, OSError, RecursionError) as error:
+    except (ValueError, OverflowError, OSError, RecursionError) as error:
         raise ObjectError("the object is damaged") from error
     return {name: field for name, field in fields.items() if field}
 
 
-def _owner(owner: Any) -> dict[str, Json]:
+def _owner(owner: Outline) -> dict[str, Json]:
     return {
         "apiVersion": owner.apiVersion,
         "kind": owner.kind,
@@ -64,7 +49,7 @@ def _owner(owner: Any) -> dict[str, Json]:
     }
 
 
-def _manager(entry: Any) -> dict[str, Json]:
+def _manager(entry: Outline) -> dict[str, Json]:
     return {
         "manager": entry.manager,
         "operation": entry.operation,

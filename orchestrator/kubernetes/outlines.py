@@ -70,6 +70,7 @@ OTHER_KINDS = {
 """Further kinds, whose live objects are read only on demand."""
 VIEWS = {
     "AttachmentMetadata": "VolumeAttachment",
+    "Authorship": "Pod",  # or any other built-in kind
     "ClaimConditions": "PersistentVolumeClaim",
     "ConfigMapMetadata": "ConfigMap",
     "CronJobRuns": "CronJob",
@@ -113,6 +114,11 @@ _MESSAGES = {
     "13 ownerReferences []Owner, 17 managedFields []Manager",
     "Manager": "1 manager string",
     "Owner": "1 kind string, 3 name string, 4 uid string, 5 apiVersion string, 6 controller bool",
+    "Authorship": "1 metadata AuthoredMeta",
+    "AuthoredMeta": "1 name string, 5 uid string, 8 creationTimestamp Time, 9 deletionTimestamp Time, "
+    "11 labels []TextEntry, 12 annotations []TextEntry, 13 ownerReferences []Owner, 17 managedFields []ManagedFields",
+    "ManagedFields": "1 manager string, 2 operation string, 4 time Time, 7 fieldsV1 FieldSet, 8 subresource string",
+    "FieldSet": "1 raw bytes",
     "Reference": "1 kind string, 2 namespace string, 3 name string, 4 uid string, 5 apiVersion string, "
     "6 resourceVersion string",
     "Phase": "1 phase string",

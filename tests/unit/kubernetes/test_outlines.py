@@ -11,17 +11,20 @@ from orchestrator.kubernetes.outline_store import index_outlines
 from orchestrator.kubernetes.outlines import KINDS, VIEWS, patch_object, read_outline
 
 STRUCTS = json.loads(SCHEMA_PATH.read_text())["kinds"]
+WITHOUT_STRUCT = ("Time", "FieldSet", "TextEntry", "BytesEntry", "QuantityEntry")
 
 
 def assert_same_fields(descriptor, struct):
     for field in descriptor.fields:
         upstream = read_schema().fields(struct)[field.number]
         assert field.name == (upstream.name or "inlined"), struct
-        if field.message_type and field.message_type.name not in ("Time", "TextEntry", "BytesEntry", "QuantityEntry"):
+        if field.message_type and field.message_type.name not in WITHOUT_STRUCT:
             assert_same_fields(field.message_type, upstream.kind.removeprefix("[]"))
 
 
-@pytest.mark.parametrize("outline", [*KINDS.values(), *VIEWS, "CSIDriver", "Lease", "EndpointSlice"])
+@pytest.mark.parametrize(
+    "outline", [*KINDS.values(), *VIEWS, "CSIDriver", "ClusterRoleBinding", "Lease", "EndpointSlice"]
+)
 def test_outlines_have_the_field_numbers_of_kubernetes(outline):
     kind = VIEWS.get(outline, outline)
     (struct,) = (struct for name, struct in STRUCTS.items() if name.endswith(f"v1 {kind}"))
