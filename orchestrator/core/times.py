@@ -57,11 +57,16 @@ def parse_period(text: str, bare_unit_s: int | None = None) -> int:
     return int(seconds)
 
 
+def to_unix_time(text: str) -> float:
+    """Convert a timestamp such as `2026-11-22T03:10:07Z` to a Unix time. Raises ValueError."""
+    return datetime.fromisoformat(text).timestamp()
+
+
 def parse_timestamp(text: str) -> float | None:
     """Convert a time from a backup's name or metadata to seconds since 1970, or to None if it is invalid."""
     compact = text.replace("-", "").replace(":", "").upper()
     try:
-        return datetime.fromisoformat(compact).timestamp() if _COMPACT_TIME.fullmatch(compact) else None
+        return to_unix_time(compact) if _COMPACT_TIME.fullmatch(compact) else None
     except ValueError:
         return None
 

@@ -243,7 +243,9 @@ def read_configuration(text: str, path: str) -> dict[str, str]:
     settings = {str(key): str(value) for key, value in document.items() if not isinstance(value, dict | list | None)}
     for section, prefix in (("client-transport-security", ""), ("peer-transport-security", "peer-")):
         section_values = document.get(section)
-        for key, value in section_values.items() if isinstance(section_values, dict) else ():
+        if not isinstance(section_values, dict):
+            continue
+        for key, value in section_values.items():
             settings[f"{prefix}{key}"] = "" if value is None else str(value)
     return settings
 

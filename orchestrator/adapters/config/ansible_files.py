@@ -41,7 +41,9 @@ def add_variable_files(inventory: AnsibleInventory, directory: Path) -> list[str
             entries = {path.name for path in root.iterdir()} if root.is_dir() else set()
             for name, variables in variables_by_name.items():
                 entry = next((name + suffix for suffix in _SUFFIXES if name + suffix in entries), None)
-                for path in _variable_files(root / entry) if entry else ():
+                if entry is None:
+                    continue
+                for path in _variable_files(root / entry):
                     variables.update(_read_variables(path, warnings))
         except OSError as error:
             warnings.append(f"{error.filename}: {error.strerror}")

@@ -27,7 +27,9 @@ def with_namesakes(chosen: Sequence[FleetCluster], whole_fleet: Sequence[FleetCl
                 by_name[_read_name(Path(cluster.inventory))].append(cluster)
     groups = defaultdict(list)
     for name, clusters in by_name.items():
-        for cluster in clusters if clusters[1:] else ():  # Only then is the location touched, which may hang.
+        if len(clusters) == 1:  # Its location is not touched, because that may hang.
+            continue
+        for cluster in clusters:
             groups[name, _place(cluster.policy.backups or "")].append(cluster)
     namesakes = {
         cluster.inventory: {other.inventory: other.zone for other in clusters}

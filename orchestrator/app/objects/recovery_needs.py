@@ -11,7 +11,7 @@ from orchestrator.app.objects.recovery_source import RecoverySource
 from orchestrator.core.objects import remarks
 from orchestrator.core.objects.dependencies import ordinal_claims, pod_needs, runs_pods
 from orchestrator.core.objects.owners import distinct_owners, owner_references
-from orchestrator.core.objects.recovery import PVCS, VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
+from orchestrator.core.objects.recovery import VOLUMES, RecoveryAction, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.skip_rules import is_generated
 from orchestrator.core.text import join_names
@@ -68,7 +68,7 @@ async def with_remarks(live: LiveApi, source: RecoverySource, plan: RecoveryPlan
     pods = {}
     for namespace in {item.key.namespace for item in created if item.key.resource == "serviceaccounts"}:
         pods[namespace] = await live.list_all(f"/api/v1/namespaces/{quote(namespace, safe='')}/pods") or []
-    without_volume = [item.key for item in created if item.key.resource == PVCS and "was deleted" in item.reason]
+    without_volume = [item.key for item in created if item.has_lost_volume]
     contents = await live.list_all(_SNAPSHOT_CONTENTS) or [] if without_volume else []
     found: dict[ObjectKey, str | None] = {}
     for key in (item.key for item in created):

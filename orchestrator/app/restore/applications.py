@@ -28,7 +28,7 @@ from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.plans.services import managed_units
-from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore

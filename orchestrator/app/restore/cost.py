@@ -111,8 +111,9 @@ def kept_keys(writes: Iterable[ProtectiveWrite], placement: Placement | None, st
     """Return the keys that do not revert to the snapshot. An object of which only some fields stay does revert."""
     whole = (write for write in writes if write.is_from_live or write.kind in (*REMOVALS, WriteKind.RENEW_ATTACHMENT))
     keys = {store.etcd_key(written_kind(write), write.name) for write in whole}
-    for name in placement.deferred_nodes if placement else ():
-        keys.update(store.etcd_key(kind, name) for kind in ("Node", "CSINode"))
+    if placement:
+        for name in placement.deferred_nodes:
+            keys.update(store.etcd_key(kind, name) for kind in ("Node", "CSINode"))
     return keys
 
 

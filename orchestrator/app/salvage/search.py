@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
-from datetime import datetime
 from pathlib import Path
 
 from orchestrator.adapters.replay.files import RequestRecorder, open_scratch
@@ -33,6 +32,7 @@ from orchestrator.core.replay.salvage_choice import (
 )
 from orchestrator.core.replay.sources import WalPlace, WalSource, in_order_of_preference
 from orchestrator.core.replay.state import locate
+from orchestrator.core.times import to_unix_time
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError
 from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotError
@@ -278,7 +278,7 @@ def _read(path: Path, *, allow_unhashed: bool = False) -> ParsedSnapshot:
 
 
 def _seconds(time_utc: str | None) -> float:
-    return datetime.fromisoformat(time_utc).timestamp() if time_utc else 0
+    return to_unix_time(time_utc) if time_utc else 0
 
 
 def _describe_behind(index: int) -> str:

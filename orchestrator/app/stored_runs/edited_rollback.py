@@ -328,8 +328,7 @@ async def _choose_by_edits(
             unedited = await forecast_without_edits(checked, forecast, cluster)
             return _unprotected(plain, unedited.applications, chosen.reason)
         return chosen if needs_copy(effects.writes) else replace(chosen, disks=forecast.workloads.disks)
-    has_quorum = any(facts.member.has_quorum for facts in checked.masters.values())
-    if need.for_revision and forecast.bump_by and has_quorum and is_small:
+    if need.for_revision and forecast.bump_by and checked.has_quorum and is_small:
         chosen = await _plan_copy(request, checked, forecast, session)
         if not isinstance(chosen, Unavailable):
             return replace(chosen, disks=forecast.workloads.disks)

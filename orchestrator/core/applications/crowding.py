@@ -23,6 +23,7 @@ from orchestrator.kubernetes.demands import HOST_PORT, amounts, demands
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating
 from orchestrator.kubernetes.parked_pods import has_ended
+from orchestrator.kubernetes.pod_names import may_serve_dns
 from orchestrator.kubernetes.scheduling import PodRule, required_rules
 from orchestrator.kubernetes.selectors import selects
 
@@ -225,4 +226,4 @@ class _Rooms:
         room = amounts(capacity.status.allocatable)
         lacking = {key for key, amount in total.items() if amount > (1000 if key.startswith(HOST_PORT) else room[key])}
         takers = [name for name in replicas if lacking.intersection(needs[name])]
-        return min(takers, key=lambda name: "dns" in name, default=None)
+        return min(takers, key=may_serve_dns, default=None)  # DNS gives way last

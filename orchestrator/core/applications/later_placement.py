@@ -13,8 +13,8 @@ from orchestrator.core.applications.pod_ranges import pod_cidrs
 from orchestrator.core.applications.scope import CORRECTIONS
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_utc
+from orchestrator.core.times import to_unix_time
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.moved_pods import has_same_spec
 from orchestrator.kubernetes.outline_store import OutlineStore

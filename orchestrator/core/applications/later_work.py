@@ -20,8 +20,8 @@ from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import join_names
+from orchestrator.core.times import to_unix_time
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline

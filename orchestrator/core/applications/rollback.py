@@ -21,8 +21,8 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.timeouts import OPTIONAL_COPY_S
+from orchestrator.core.times import to_unix_time
 
 _PREPARED_BYTES_PER_S = 20 << 20
 """The old data is copied, checked, read, written and restored, each at the speed of a disk."""

@@ -12,9 +12,8 @@ from orchestrator.kubernetes.moved_pods import has_same_spec, pod_template, with
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind
 from orchestrator.kubernetes.parked_pods import has_ended, has_lasting_volume, is_recreated
+from orchestrator.kubernetes.pod_names import generated_prefix, may_serve_dns, prefix_of_pods
 
-_MAX_PREFIX = 58
-"""The API server cuts a generated name's prefix to this length, and adds five characters."""
 _NodeByPod = dict[str, str]
 
 
@@ -25,18 +24,13 @@ def possible_successors(
 
     Those of DNS come first, because every application needs them.
     """
-
-    def prefixes(kind: str) -> Iterator[str]:
-        for owner in snapshot.names(kind):
-            namespace, _, name = owner.partition("/")
-            yield f"{namespace}/{f'{name}-'[:_MAX_PREFIX]}"
-
-    with_place = {name[:-5] for name in (*deleted, *changed)}
-    wanted = with_place.intersection(prefixes("ReplicaSet")).union(prefixes("DaemonSet"))
-    newer = [name for name in created if name[:-5] in wanted]
-    with_newer = {name[:-5] for name in newer}
-    siblings = [name for name in changed if name[:-5] in with_newer]
-    return sorted((*newer, *siblings), key=lambda name: ("dns" not in name, name))
+    with_place = {generated_prefix(name) for name in (*deleted, *changed)}
+    wanted = with_place.intersection(map(prefix_of_pods, snapshot.names("ReplicaSet")))
+    wanted.update(map(prefix_of_pods, snapshot.names("DaemonSet")))  # on a newer Node, its pod replaces none
+    newer = [name for name in created if generated_prefix(name) in wanted]
+    with_newer = {generated_prefix(name) for name in newer}
+    siblings = [name for name in changed if generated_prefix(name) in with_newer]
+    return sorted((*newer, *siblings), key=lambda name: (not may_serve_dns(name), name))
 
 
 def vacated_places(forecast_input: ForecastInput, live: OutlineStore) -> list[str]:
@@ -139,12 +133,14 @@ def _on_newer_nodes(forecast_input: ForecastInput, live: OutlineStore, pods: _No
     names = {node: name for name, node in pods.items() if node in nodes}.values()
     if not names:
         return
-    prefix = next(iter(names))[:-5]
+    prefix = generated_prefix(next(iter(names)))
     snapshot = forecast_input.snapshot
-    sibling = next((name for name in snapshot.names("Pod") if name[:-5] == prefix), None)
-    for name in names if sibling else ():
+    sibling = next((name for name in snapshot.names("Pod") if generated_prefix(name) == prefix), None)
+    if sibling is None:
+        return
+    for name in names:
         with suppress(ObjectError):
-            values = (snapshot.value("Pod", sibling or ""), live.value("Pod", name))
+            values = (snapshot.value("Pod", sibling), live.value("Pod", name))
             if has_same_spec(*map(without_affinity, values)):
                 yield name
 
@@ -153,10 +149,16 @@ def heirs_of_endpoints(forecast_input: ForecastInput, kept: Mapping[str, str | N
     """Map pods to those that get their endpoints. On a newer Node, a DaemonSet's pod gets a departed sibling's."""
     heirs = {old: name for name, old in kept.items() if old}
     spare = defaultdict(list)
-    for name in (name for name, old in kept.items() if old is None):
-        spare[name[:-5]].append(name)
-    for name in forecast_input.deleted("Pod") if spare else ():
-        pod = forecast_input.snapshot.get("Pod", name) if spare.get(name[:-5]) and name not in heirs else None
+    for name, old in kept.items():
+        if old is None:
+            spare[generated_prefix(name)].append(name)
+    if not spare:
+        return heirs
+    for name in forecast_input.deleted("Pod"):
+        siblings = spare.get(generated_prefix(name))
+        if not siblings or name in heirs:
+            continue
+        pod = forecast_input.snapshot.get("Pod", name)
         if pod and forecast_input.has_left(pod.spec.nodeName):
-            heirs[name] = spare[name[:-5]].pop()
+            heirs[name] = siblings.pop()
     return heirs

@@ -6,7 +6,6 @@ import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from enum import Enum, auto
 
 from orchestrator.core.backups.catalog import (
@@ -19,6 +18,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
 from orchestrator.core.text import join_names, printable
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 _MAX_DEPTH = 5
@@ -52,7 +52,7 @@ class ForeignSnapshot:
     def date_s(self) -> float:
         """When a kubelet last renewed its lease; 0 if none has."""
         renewal = self.facts.newest_renewal_utc
-        return datetime.fromisoformat(renewal).timestamp() if renewal else 0
+        return to_unix_time(renewal) if renewal else 0
 
     @property
     def newness(self) -> tuple[float, int]:

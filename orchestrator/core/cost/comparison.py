@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import MAX_NAMES_BYTES, NameBudget
@@ -26,6 +25,7 @@ from orchestrator.core.model.cost import (
     ResourceCount,
 )
 from orchestrator.core.text import format_utc
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.keyindex import ABSENT, KeyIndex
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.outlines import KINDS
@@ -212,7 +212,7 @@ def lost_history_s(contents: Contents, end_s: float) -> int | None:
     """
     if contents.newest_renewal_utc is None:
         return None
-    return max(0, round(end_s - datetime.fromisoformat(contents.newest_renewal_utc).timestamp()))
+    return max(0, round(end_s - to_unix_time(contents.newest_renewal_utc)))
 
 
 def deleted_volumes(rows: Iterable[ResourceCost], contents: Contents) -> tuple[str, ...]:

@@ -7,9 +7,9 @@ import struct
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
 from functools import cache
 
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd import wire
 from orchestrator.etcd.live import read_value
 from orchestrator.etcd.snapshot import SnapshotFacts
@@ -93,7 +93,7 @@ class DataSummary:
     def date_s(self) -> float:
         """When a kubelet last reported; 0 if none has. Unlike a file's time, a copy or a restore keeps it."""
         renewal = self.facts.newest_renewal_utc
-        return datetime.fromisoformat(renewal).timestamp() if renewal else 0
+        return to_unix_time(renewal) if renewal else 0
 
 
 class DataSummaryReader:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime
 from typing import NamedTuple
 
 from orchestrator.core.health.lists import Object, name_of, quote_message, selector_text
+from orchestrator.core.times import to_unix_time
 from orchestrator.kubernetes.outlines import qualified_kind, short_kind
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
@@ -172,4 +172,4 @@ def _message(condition: Object) -> str | None:
 
 
 def unix_time(time: str | None) -> float:
-    return datetime.fromisoformat(time).timestamp() if time else 0
+    return to_unix_time(time) if time else 0

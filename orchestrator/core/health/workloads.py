@@ -184,7 +184,8 @@ def _evaluate_workload(
     # A pod that exists says more than an absent one: a StatefulSet creates a pod only when the previous one is ready.
     cause = min(lacking, key=lambda pod: pod.outlook is PodOutlook.UNKNOWN)
     # An autoscaler may yet bring a Node for the further pods of a workload that serves.
-    is_failing = any(pod.is_failing for pod in lacking) or (not ready and any(pod.is_stranded for pod in lacking))
+    has_no_node = not ready and any(pod.is_stranded for pod in lacking)
+    is_failing = has_no_node or any(pod.is_failing for pod in lacking)
     missing = MissingWorkload(
         **key._asdict(),
         ready=ready,

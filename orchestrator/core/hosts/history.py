@@ -11,6 +11,7 @@ from datetime import datetime
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.cost import Cost
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 _CLOCK_ERROR_S = 5
@@ -27,7 +28,7 @@ def was_placed_later(facts: HostFacts, snapshot: SnapshotFacts) -> bool:
     """Return whether a member seems to have got its data after the snapshot: from a restore, a rollback or a join."""
     if not snapshot.newest_renewal_utc:
         return False
-    return facts.volume.data_placed_s > datetime.fromisoformat(snapshot.newest_renewal_utc).timestamp()
+    return facts.volume.data_placed_s > to_unix_time(snapshot.newest_renewal_utc)
 
 
 def is_older(data: SnapshotFacts, snapshot: SnapshotFacts) -> bool:

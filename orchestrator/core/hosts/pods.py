@@ -14,6 +14,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.parking import Parking
+from orchestrator.kubernetes.pod_names import MAX_GENERATED_LENGTH, generated_prefix
 from orchestrator.kubernetes.volumes import Volume
 
 _RUNNING = re.compile(
@@ -24,7 +25,6 @@ _ADDRESS = re.compile(r"^([0-9a-f-]{36}) ([0-9.]{7,15}|[0-9a-f]{32})$", re.MULTI
 _UID = re.compile(r"^[0-9a-f-]{36}$", re.MULTILINE)
 _CONTAINER_ID = re.compile(r"^[0-9a-f]{64}$", re.MULTILINE)
 _PROVISIONED = re.compile(r"pvc-[0-9a-f-]{36}")
-_LONGEST_GENERATED_NAME = 63
 _MAX_ANSWER_CHARACTERS = 2 << 20
 """Enough for thousands of pods on one host. A faulty host could report millions."""
 
@@ -88,10 +88,10 @@ class PodListing:
 
 def belongs_to_any(pod: str, deployments: Collection[str]) -> bool:
     """Return whether one of the Deployments would give a pod this name. All names are `NAMESPACE/NAME`."""
-    namespace, _, name = pod.partition("/")
-    if len(name) < _LONGEST_GENERATED_NAME:
+    name = pod.partition("/")[2]
+    if len(name) < MAX_GENERATED_LENGTH:
         return pod.rsplit("-", 2)[0] in deployments
-    start = f"{namespace}/{name[:-5]}"  # the name was cut before its five random characters
+    start = generated_prefix(pod)  # it may have been cut within the Deployment's name
     return any(start.startswith(f"{deployment}-") or deployment.startswith(start) for deployment in deployments)
 
 

@@ -88,8 +88,9 @@ class _Expander:
         if source in self.values:
             self.values[target] = self.values[source]
             self.keys[target] = self.keys.get(source, self.values[source])
-        for key, child in value.items() if isinstance(value, Mapping) else ():
-            self._copy_marks((*source, key), (*target, key), child)
+        if isinstance(value, Mapping):
+            for key, child in value.items():
+                self._copy_marks((*source, key), (*target, key), child)
 
 
 def _host_entries(path: Path, hosts: object) -> Iterator[tuple[str, Path, object]]:

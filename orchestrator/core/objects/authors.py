@@ -9,8 +9,9 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from datetime import datetime
 from typing import Any, NamedTuple
+
+from orchestrator.core.times import to_unix_time
 
 Json = Any
 
@@ -130,7 +131,7 @@ def time_within(timestamp: Json, between_s: tuple[float | None, float | None]) -
     """Return the API server's timestamp in seconds, if it can be that of a write between these times."""
     earliest_s, latest_s = between_s
     try:
-        time_s = datetime.fromisoformat(timestamp).timestamp()
+        time_s = to_unix_time(timestamp)
     except (TypeError, ValueError, OverflowError):
         return None
     if earliest_s is None or time_s < earliest_s - _CLOCK_SLACK_S:

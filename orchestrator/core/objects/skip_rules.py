@@ -164,7 +164,9 @@ def _is_custom_finished(kind: str, status: Mapping[str, Json]) -> bool:
 
 def _condition_status(status: Mapping[str, Json], name: str) -> Json:
     conditions = status.get("conditions")
-    for condition in conditions if isinstance(conditions, list) else ():
+    if not isinstance(conditions, list):
+        return None
+    for condition in conditions:
         if isinstance(condition, Mapping) and condition.get("type") == name:
             return condition.get("status")
     return None

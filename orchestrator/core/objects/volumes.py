@@ -136,7 +136,7 @@ def plan_volume_binding(
         ), pvc
     if not allow_empty:
         reason = f"its PV {name} was deleted: the PVC will stay Pending (see --empty-volumes)"
-        return (replace(pvc, reason=reason, is_waiting=True),)
+        return (replace(pvc, reason=reason, is_waiting=True, has_lost_volume=True),)
     spec = {field: value for field, value in pvc.value["spec"].items() if field not in _DATA_SOURCE_FIELDS}
     reason = f"its PV {name} was deleted: the PVC will get an empty PV"
-    return (replace(pvc, reason=reason, value={**pvc.value, "spec": spec}),)
+    return (replace(pvc, reason=reason, value={**pvc.value, "spec": spec}, has_lost_volume=True),)

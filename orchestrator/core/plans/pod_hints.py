@@ -47,8 +47,11 @@ class PodHints:
 
     @cached_property
     def parked_by_node(self) -> Mapping[str, list[str]]:
+        parking = self.pod_listing.parking
+        if parking is None:
+            return {}
         uids = defaultdict(list)
-        for pod in self.pod_listing.parking.pods if self.pod_listing.parking else ():
+        for pod in parking.pods:
             uids[pod.node].append(pod.uid)
         return uids
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import datetime
 
 from orchestrator.core.replay.sources import WalPlace, WalSource, in_order_of_preference
 from orchestrator.core.text import format_utc, pluralize
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.snapshot import SnapshotFacts
 
 UNCERTAIN_HINT = "`--at end` may save later writes from the WAL; its plan shows how many"
@@ -17,7 +17,7 @@ _QUICK_SEGMENTS = 2
 
 def snapshot_time_s(snapshot: SnapshotFacts) -> float | None:
     renewal = snapshot.newest_renewal_utc
-    return datetime.fromisoformat(renewal).timestamp() if renewal else None
+    return to_unix_time(renewal) if renewal else None
 
 
 def began_later(begun_s: float, taken_s: float | None) -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
 from typing import Any
 
 from orchestrator.core.model.outcome import ActionRecord
@@ -16,6 +15,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
 from orchestrator.core.runs.markers import attempt_number
 from orchestrator.core.text import format_utc
+from orchestrator.core.times import to_unix_time
 
 Event = Mapping[str, Any]
 """One line of the journal, parsed from JSON. Its keys include `kind` and `at_utc`."""
@@ -67,11 +67,6 @@ def event_time(event: Event) -> float | None:
         return to_unix_time(str(event.get("at_utc")))
     except ValueError:
         return None
-
-
-def to_unix_time(text: str) -> float:
-    """Convert a timestamp such as `2026-11-22T03:10:07Z` to a Unix time. Raises ValueError."""
-    return datetime.fromisoformat(text).timestamp()
 
 
 def marker_events(host: str, times: str, records: Sequence[ActionRecord], ahead_s: float = 0) -> Iterator[Event]:

@@ -251,7 +251,9 @@ def _dead_endpoints(evidence: Evidence | None) -> Iterator[ApiFailure]:
 
     Most of these leases expire within 15 s.
     """
-    for lease in evidence.stale if evidence else ():
+    if evidence is None:
+        return
+    for lease in evidence.stale:
         if lease.kind is StaleKind.API_SERVER:
             problem = (
                 f"the Service `kubernetes` still sends clients to {lease.name}, where no API server renews its lease"

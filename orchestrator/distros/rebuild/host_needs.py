@@ -138,7 +138,9 @@ def _credential_providers(kubelet: ArchivedKubelet, tree: FileTree) -> Iterator[
         return
     for text in (tree.text(configuration), *tree.glob(f"{configuration}/*").values()):
         providers = read_mapping(text).get("providers")
-        for provider in providers if isinstance(providers, list) else ():
+        if not isinstance(providers, list):
+            continue
+        for provider in providers:
             if isinstance(provider, dict):
                 yield OpenedPath(f"{directory}/{provider.get('name')}", _KUBELET, PathKind.FILE, False)
 

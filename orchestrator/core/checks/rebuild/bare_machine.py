@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterator
 
@@ -14,6 +13,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.settings.value import API_SERVER, host_settings
 from orchestrator.core.text import join_names, printable
+from orchestrator.etcd.versions import minor_version
 
 _ASKS_FOR_DRIVER = (1, 31)
 """From this version on, kubelet takes the cgroup driver from a runtime that reports it (KEP-4033)."""
@@ -128,5 +128,4 @@ def _is_driver_negotiated(machine: BareMachine) -> bool:
 
 def _minor(version: str) -> tuple[int, ...]:
     """Return the first two numbers of a version, or none."""
-    found = re.match(r"v?([0-9]{1,4})\.([0-9]{1,4})", version)
-    return tuple(map(int, found.groups())) if found else ()
+    return minor_version(version) or ()

@@ -6,12 +6,12 @@ import math
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import read_api_response
 from orchestrator.core.hosts.logs import parse_log
 from orchestrator.core.text import printable
+from orchestrator.core.times import to_unix_time
 
 _MALFORMED = (LookupError, TypeError, AttributeError, ValueError, OverflowError)
 
@@ -80,7 +80,7 @@ def _warnings(uid: str | None, event_lists: Sequence[str], now_s: int) -> Iterat
 
 
 def _age_s(time: str, now_s: int) -> float:
-    return now_s - datetime.fromisoformat(time).timestamp()
+    return now_s - to_unix_time(time)
 
 
 def read_unavailable_apis(body: str, now_s: int) -> tuple[UnavailableApi, ...] | None:

@@ -6,13 +6,13 @@ import base64
 import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
-from datetime import datetime
 from typing import NamedTuple
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
+from orchestrator.core.times import to_unix_time
 from orchestrator.etcd.wire import fields
 
 _USUAL_MEMBER = "/var/lib/etcd/member"
@@ -61,4 +61,4 @@ def _read_pod(excerpt: bytes) -> StoredPod:
     seen = _SEEN.search(value)
     if seen is None:
         raise ValueError("not a mirror pod")
-    return StoredPod(datetime.fromisoformat(seen[1].decode()).timestamp(), key[0], value)
+    return StoredPod(to_unix_time(seen[1].decode()), key[0], value)

@@ -29,8 +29,8 @@ from orchestrator.core.plans.undo.phases import (
 from orchestrator.core.plans.undo.target import UndoTarget
 from orchestrator.core.runs.choices import lacking_masters
 from orchestrator.core.runs.past import PastRun
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import format_size, join_names, printable
+from orchestrator.core.times import to_unix_time
 from orchestrator.errors import RefusedError, suggest_command
 
 _FIRST_WRITE = 2

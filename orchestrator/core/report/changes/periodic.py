@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from datetime import datetime
 from itertools import pairwise
 from statistics import median
 
 from orchestrator.core.changes.changes import ChangeVerb
 from orchestrator.core.report.changes.writes import ActionEntry
+from orchestrator.core.times import to_unix_time
 
 MIN_REPEATS = 5
 _PUNCTUAL_SHARE = 0.75
@@ -34,7 +34,7 @@ def find_periodic(actions: Sequence[ActionEntry]) -> list[list[ActionEntry]]:
 def _is_periodic(series: Sequence[ActionEntry]) -> bool:
     if any(action.is_repetitive for action in series):
         return True
-    times_s = [datetime.fromisoformat(action.time_utc).timestamp() for action in series if action.time_utc]
+    times_s = [to_unix_time(action.time_utc) for action in series if action.time_utc]
     if len(times_s) < MIN_REPEATS:
         return False
     pauses_s = [later - earlier for earlier, later in pairwise(sorted(times_s))]

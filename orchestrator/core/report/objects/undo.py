@@ -82,9 +82,11 @@ def reverted_fields(item: RecoveryItem) -> tuple[RevertedField, ...]:
     def shown(value: Any) -> Any:
         return _HIDDEN if item.key.resource == "secrets" and value is not None else value
 
+    if item.reversal is None:
+        return ()
     return tuple(
         RevertedField(path=one.path, live=shown(one.live), restored=shown(one.restored), is_conflict=one.is_conflict)
-        for one in (item.reversal.fields if item.reversal else ())
+        for one in item.reversal.fields
     )
 
 

@@ -26,8 +26,8 @@ from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.disks import describe_correction, disk_advice
 from orchestrator.core.report.plan.placement import placement_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import join_names, pluralize, printable, shell_line
+from orchestrator.core.times import to_unix_time
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 

@@ -35,7 +35,10 @@ def disk_advice(applications: Applications, health: ApplicationHealth | None) ->
     for moved in disks:
         yield from _remount_advice(moved)
     if health is None or health.not_back:
-        for node in sorted({*applications.unreachable_disk_nodes, *(health.dead_disk_nodes if health else ())}):
+        nodes = set(applications.unreachable_disk_nodes)
+        if health:
+            nodes.update(health.dead_disk_nodes)
+        for node in sorted(nodes):
             sentence = (
                 f"Node {node} has disks or their pods. ONLY if it is powered off, release them (untaint it later):"
             )

@@ -32,7 +32,6 @@ from orchestrator.core.report.plan.settings import version_lines
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import (
     format_age,
     format_duration,
@@ -43,6 +42,7 @@ from orchestrator.core.text import (
     shell_line,
     with_alias,
 )
+from orchestrator.core.times import to_unix_time
 from orchestrator.errors import NextStep, suggest_variant
 
 BACKUP_SCOPE_NOTE = (

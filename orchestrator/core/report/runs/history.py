@@ -19,8 +19,8 @@ from orchestrator.core.report.plan.parking import parked_entries
 from orchestrator.core.runs.down import DownComponents
 from orchestrator.core.runs.past import PastRun, RunHistory
 from orchestrator.core.runs.result import StillParked
-from orchestrator.core.runs.timeline import to_unix_time
 from orchestrator.core.text import ShellLine, format_duration
+from orchestrator.core.times import to_unix_time
 from orchestrator.errors import Render, suggest_command
 from orchestrator.frozen import Document, Frozen
 

@@ -24,15 +24,12 @@ def waiting_error(plan: Plan, health: ApplicationHealth | None) -> AwaitsOperato
 def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
     """Return what the operator must do, in the imperative."""
     health = _only_failing(health)
-    names_by_task = {
-        "choose the primary of": [leader.subject for leader in fenced_databases(plan, health)],
-        "resume or delete": [f"Job {name}" for name in awaiting_jobs(plan, health)],
-        "fix": [
-            *(f"webhook {webhook.name}" for webhook in health.failing_webhooks),
-            *(f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back),
-        ],
-        "reboot": [f"Node {name}" for name in health.blind_nodes],
-    }
+    databases = [leader.subject for leader in fenced_databases(plan, health)]
+    jobs = [f"Job {name}" for name in awaiting_jobs(plan, health)]
+    failing = [f"webhook {webhook.name}" for webhook in health.failing_webhooks]
+    failing += [f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back]
+    nodes = [f"Node {name}" for name in health.blind_nodes]
+    names_by_task = {"choose the primary of": databases, "resume or delete": jobs, "fix": failing, "reboot": nodes}
     return [printable(f"{task} {join_names(names)}") for task, names in names_by_task.items() if names]
 
 

@@ -10,7 +10,7 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import describe_subject
 from orchestrator.core.model.copy_edits import ordered_writes
-from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.times import to_unix_time
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 NOW_S = to_unix_time("2030-01-02T03:00:30Z")

@@ -8,7 +8,7 @@ from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.report.plan.applications import application_lines
-from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.times import to_unix_time
 from tests.support import builders
 from tests.unit.core.applications.objects import (
     DELETING,

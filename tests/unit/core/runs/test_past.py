@@ -19,7 +19,7 @@ from orchestrator.core.report.runs.history import (
 )
 from orchestrator.core.runs.markers import had_plan, parse_action_records
 from orchestrator.core.runs.past import ObservedRun, RunHistory, describe_kept_runs, past_runs, runs_finished_with
-from orchestrator.core.runs.timeline import to_unix_time
+from orchestrator.core.times import to_unix_time
 from tests.support import builders
 
 PLAN = builders.plan(views=builders.masters(quorum=True))
