@@ -87,7 +87,7 @@ def check_chosen_keys(unreadable: Collection[UnreadableObject]) -> Iterator[Find
     """Block if the keys of `--encryption-config` fail on the snapshot."""
     yield from _warn_of_leftovers("", SNAPSHOT_NAME, unreadable)
     if unreadable := _without_leftovers(unreadable):
-        what = f"--encryption-config lacks the snapshot's key {_name_keys(unreadable)}, for {_count(unreadable)}"
+        what = f"the given configuration lacks the snapshot's key {_name_keys(unreadable)}, for {_count(unreadable)}"
         yield block(Check.ENCRYPTION_KEY, "", what, "pass the configuration from the time of the snapshot")
 
 
