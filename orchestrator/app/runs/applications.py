@@ -48,6 +48,7 @@ from orchestrator.core.report.plan.applications import later_write_lines
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import MAX_LISTED, format_duration
+from orchestrator.core.timeouts import RELIST_S
 from orchestrator.core.verification.api_check import ApiCheckResult
 
 LIMIT_S = 300.0
@@ -215,6 +216,8 @@ class _Wait:
         restored_s = now_s - (self.clock.steady_time() - self.restored_s)
         kept = frozenset(self.plan.placement.kept_pods if self.plan.placement else ())
         hosts = Hosts(dict(self.containers), frozenset(self.served.silent_nodes), restored_s, now_s, kept_pods=kept)
+        if ready_workloads(self.plan):  # otherwise no failure counts, so the wait need not outlast a passing one
+            hosts = replace(hosts, relist_s=RELIST_S)
         await self._query_hosts(unconfirmed_nodes({*expected, *delayed}, pods, hosts))
         warnings = await self._read_warnings(unstarted_namespaces(expected, pods), restored_s)
         self.disks.open = [with_pods(moved, pods) for moved in self.disks.open]

@@ -46,6 +46,7 @@ class Hosts:
         warnings: The latest warning about each pod that has not started, by its namespace and name.
         stuck_claims: The PVCs whose disks only the operator can repair.
         kept_pods: The pods, as NAMESPACE/NAME, whose statuses are from the live cluster, and whose kubelets run them.
+        relist_s: For how long after ``restored_s`` a crash is put down to a kube-proxy that has not relisted yet.
     """
 
     containers: Mapping[str, Collection[str]]
@@ -55,6 +56,7 @@ class Hosts:
     warnings: Mapping[tuple[str, str], str] = field(default_factory=dict)
     stuck_claims: frozenset[str] = frozenset()
     kept_pods: frozenset[str] = frozenset()
+    relist_s: float = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,9 +132,10 @@ def find_shortfalls(
     hosts: Hosts,
     doubts: Mapping[WorkloadName, str],
 ) -> dict[WorkloadName, Shortfall]:
-    # An application may crash until its database is ready. Only a crash after that shows that it will not recover.
+    # An application may crash until its database is ready, and a controller until its Node's kube-proxy leads to the
+    # API servers again. Only a crash after both shows that it will not recover.
     ready_times = [pod.ready_s for pod in pods if pod.ready_s and not _may_crash_again(pod, hosts)]
-    progress_s = max([hosts.restored_s, *ready_times])
+    progress_s = max([hosts.restored_s + hosts.relist_s, *ready_times])
     verdicts = defaultdict(list)
     for pod in pods:
         outlook, reason = _evaluate_pod(pod, hosts, progress_s)

@@ -286,6 +286,19 @@ def test_only_a_workload_that_is_known_to_fail_waits_for_the_operator(world, pod
         assert error.next_step.arguments == ("describe", "-n", "shop", "pod/web-5d-x")
 
 
+@pytest.mark.parametrize("relisted_s", [45, 100, 145])
+def test_a_controller_that_crashes_until_kube_proxy_has_relisted_waits_for_nobody(world, relisted_s):
+    def pods_at(now_s):
+        return [crashing(now_s) if now_s < relisted_s else pod(started_s=relisted_s)]
+
+    plan = plan_with(ready=ready("web"))
+
+    health = world.wait(pods_at, plan)
+
+    assert not health.not_back
+    assert waiting_error(plan, health) is None
+
+
 def test_a_workload_that_was_not_known_to_be_ready_waits_for_nobody(world):
     assert waiting_error(PLAN, world.wait(lambda _: [NO_IMAGE])) is None
 
