@@ -72,7 +72,7 @@ def test_schema_has_the_released_keys(name: str) -> None:
     [
         ("stauts", "No such command 'stauts'. Did you mean `orchestrator status`?"),
         ("plan --sumary", "No such option: --sumary (Possible options: --summary)"),
-        ("finish --override", "No such option: --override"),
+        ("unlock --override", "No such option: --override"),
     ],
 )
 def test_usage_error_from_typer_is_recognized(line: str, message: str) -> None:
