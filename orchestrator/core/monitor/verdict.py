@@ -60,7 +60,8 @@ def with_age_limit(state: BackupState, verdict: BackupVerdict, critical_after_s:
     limit = format_duration(critical_after_s)
     what = f"the newest good backup is {format_duration(verdict.age_s)} old, and --critical-after is {limit}"
     # Another problem is the likely cause, so its command comes first.
-    steps = next((problem.steps for problem in verdict.problems if problem.level and problem.steps), take_backup(state))
+    causes = [problem for problem in verdict.problems if problem.level and problem.steps]
+    steps = causes[0].steps if causes else take_backup(state)
     problems = (*verdict.problems, Problem(Level.CRITICAL, "", what, steps))
     return replace(verdict, problems=_rank(problems))
 

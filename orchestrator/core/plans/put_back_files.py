@@ -204,7 +204,8 @@ class FileChooser:
     def _may_be_valid(self, path: str) -> bool:
         """Count a certificate as valid unless it is known not to be, because the facts do not cover all of them."""
         known = (*self.facts.member.trust.certificates, *self.facts.needs.certificates)
-        if states := {each.state for each in known if each.path == path}:
+        states = {each.state for each in known if each.path == path}
+        if states:
             return states.isdisjoint(("expired", "unread"))
         return path not in self.damage.paths
 

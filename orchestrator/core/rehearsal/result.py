@@ -65,7 +65,9 @@ class Rehearsal:
 
     @property
     def is_good(self) -> bool:
-        return self.is_served and not blockers(self.findings) and not (self.api and self.api.faults)
+        if self.api and self.api.faults:
+            return False
+        return self.is_served and not blockers(self.findings)
 
     @property
     def fails_rebuild(self) -> bool:

@@ -279,7 +279,8 @@ class UndoTarget:
 def _describe_deleted_wals(target: UndoTarget) -> Iterator[str]:
     by_run = {target.plan.run: target.leftovers, **target.other_leftovers}
     for run in sorted(by_run):
-        if periods := [leftovers.wal_period for leftovers in by_run[run].values() if leftovers.wal_period]:
+        periods = [leftovers.wal_period for leftovers in by_run[run].values() if leftovers.wal_period]
+        if periods:
             yield describe_deleted_wal(run, periods)
 
 
