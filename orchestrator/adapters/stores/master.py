@@ -24,7 +24,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Command, Output
 from orchestrator.core.text import to_int
-from orchestrator.core.timeouts import HASH_S, QUERY_S
+from orchestrator.core.timeouts import QUERY_S
 from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_parse_memory
 from orchestrator.ports import HostReadError, Remote
@@ -136,10 +136,9 @@ class MasterSnapshot:
     async def size_bytes(self) -> int:
         """Return the size of the file. Raises UsageError if it cannot be read."""
         try:
-            size_bytes, _ = await self.measure(with_sha256=False)
+            return await self.measure()
         except HostReadError as error:
             raise UsageError(str(error)) from error
-        return size_bytes
 
     async def chunks(self) -> AsyncIterator[bytes]:
         size_bytes = await self.size_bytes()
@@ -171,18 +170,14 @@ class MasterSnapshot:
             f"{self._remote.name}: cannot read {path}: {output.reason}", suggest_retry() if output.failure else None
         )
 
-    async def measure(self, *, with_sha256: bool = True) -> tuple[int, str]:
-        """Return the file's size in bytes and its sha256, both computed on the host.
-
-        The sha256 is empty unless ``with_sha256`` is set. Raises HostReadError.
-        """
-        values: dict[str, str | tuple[str, ...]] = {"path": self._path, "hashed": "yes" if with_sha256 else ""}
-        output = await self._query(Script(file="observe/measure.sh", values=values, timeout_s=HASH_S))
+    async def measure(self) -> int:
+        """Return the file's size in bytes. Raises HostReadError."""
+        output = await self._remote.query(Command(("stat", "-L", "-c", "%s %F", "--", self._path), timeout_s=QUERY_S))
         words = output.text.split()
         if output.exit_code != 0 or "regular" not in words:
             reason = output.reason if output.exit_code != 0 else "not a file"
             raise HostReadError(f"{self._remote.name}: cannot read {self._path}: {reason}")
-        return to_int(words[0]), words[-2] if with_sha256 else ""
+        return to_int(words[0])
 
     async def _read_head(self, path: str, max_bytes: int) -> Output:
         values: dict[str, str | tuple[str, ...]] = {"path": path, "bytes": str(max_bytes)}

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
-import hashlib
 import os
 import shutil
 import stat
@@ -74,14 +73,14 @@ class Spool:
 
     async def receive(
         self, name: str, chunks: AsyncIterator[bytes], progress: Callable[[int], None], max_bytes: int | None = None
-    ) -> str:
-        """Write the chunks to the part file and return their sha256.
+    ) -> None:
+        """Write the chunks to the part file.
 
         ``progress`` is called with the number of bytes written so far. Raises OrchestratorError if more than
         ``max_bytes`` arrive.
         """
         part = self.part_path(name)
-        digest, done_bytes = hashlib.sha256(), 0
+        done_bytes = 0
         try:
             with create_private_file(part) as file:
                 async for chunk in chunks:
@@ -91,13 +90,11 @@ class Spool:
                             f"{name} is longer than its announced size, {max_bytes} bytes", suggest_retry()
                         )
                     file.write(chunk)
-                    digest.update(chunk)
                     progress(done_bytes)
                 file.flush()
                 os.fsync(file.fileno())
         except OSError as error:
             raise cannot_write_error(part, error) from error
-        return digest.hexdigest()
 
     def discard(self, name: str) -> None:
         self.part_path(name).unlink(missing_ok=True)

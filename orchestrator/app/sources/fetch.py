@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 import posixpath
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
@@ -60,11 +59,11 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
         if reason := spool.disk_space_problem(size_bytes):
             raise UsageError(f"cannot copy {location}: {reason}; set TMPDIR to a directory on a larger disk")
         checksums = await stored.checksums()
-        sha256 = await spool.receive(
+        await spool.receive(
             name, stored.chunks(), lambda done: session.reporter.transfer_progress(LAPTOP, done, size_bytes), size_bytes
         )
         metadata = await stored.read_metadata()
-    verify_checksum(str(location), checksums, lambda: sha256, session.reporter)
+    verify_checksum(str(location), checksums, spool.part_path(name), session.reporter)
     origin = location if isinstance(location, HostLocation) else None
     if origin and cluster and cluster.inventory.host(origin.host) in cluster.inventory.left_out:
         origin = None  # that host takes no part in a run, so it cannot forward the file
@@ -112,12 +111,12 @@ def _replace_copy(old: Path, new: Path, spool: Spool) -> Path:
     return new
 
 
-def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], str], reporter: Reporter) -> None:
+def verify_checksum(address: str, content: bytes | None, path: Path, reporter: Reporter) -> None:
     """Raise RefusedError if a snapshot's sha256 differs from the one in its checksum file.
 
-    ``address`` is the snapshot's location, and ``sha256`` is a function that returns its actual hash. ``content`` is
-    the content of the checksum file, or None if there is no such file. If the checksum file has no entry for the
-    snapshot, only a warning is printed.
+    ``address`` is the snapshot's location, and ``path`` is its copy on the laptop. ``content`` is the content of the
+    checksum file, or None if there is no such file. If the checksum file has no entry for the snapshot, only a warning
+    is printed.
     """
     if content is None:
         return
@@ -128,7 +127,7 @@ def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], st
             warning = f"not checked: cannot read the snapshot's sha256 in {printable(checksum_file)}"
             print_warning(stderr_console(), warning)
         return
-    if (actual := sha256()) not in recorded:
+    if (actual := _hash_file(path)) not in recorded:
         raise RefusedError(
             f"{address} does not match its checksum file: its sha256 is {actual}, "
             f"but {checksum_file} has {min(recorded)}; "
@@ -140,7 +139,7 @@ def verify_checksum(address: str, content: bytes | None, sha256: Callable[[], st
 def verify_local_checksum(path: Path, reporter: Reporter) -> None:
     """Verify a file on the laptop, if it has a checksum file. Raises RefusedError or UsageError."""
     content = _read_checksum_file(Path(f"{path}{CHECKSUM_SUFFIX}"))
-    verify_checksum(str(path), content, lambda: _hash_file(path), reporter)
+    verify_checksum(str(path), content, path, reporter)
 
 
 def verify_against_metadata(path: Path, metadata: bytes, address: str) -> None:

@@ -97,23 +97,24 @@ class RemoteSnapshotJob:
             raise SnapshotJobError(f"cannot copy {path}: {outcome.last_line}")
 
     async def download(self, spool: Spool, name: str, *consumers: KeyConsumer) -> SnapshotFacts:
-        """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts."""
+        """Download the snapshot to the spool's temporary file ``name``, verify it, and return its facts.
+
+        The snapshot ends with its own sha256, so the verification also detects damage in transit.
+        """
         await warn_of_sudo_log(self.cluster, self.remote.name)
         path = f"{self.directory}/safety.db"
         try:
-            size_bytes, sha256 = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
+            size_bytes = await MasterSnapshot(self.remote, path, self.cluster.scripts).measure()
             spool.discard(name)  # an earlier download from another master may have left this file
             if reason := spool.disk_space_problem(size_bytes):
                 raise SnapshotJobError(f"its snapshot does not fit: {reason}")
-            received = await spool.receive(
+            await spool.receive(
                 name,
                 self.remote.read(path, size_bytes),
                 lambda done: self.cluster.reporter.transfer_progress(self.remote.name, done, size_bytes),
             )
         except HostReadError as error:
             raise SnapshotJobError(str(error)) from error
-        if received != sha256:
-            raise SnapshotJobError("the received file differs from the sent one: wrong sha256")
         return verify_download(spool.part_path(name), *consumers)
 
 

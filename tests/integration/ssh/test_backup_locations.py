@@ -441,8 +441,8 @@ async def test_checksum_file_is_verified(site: BackupSite) -> None:
         for name, recorded in (("good.db", b"data"), ("bad.db", b"other")):
             line = f"{hashlib.sha256(recorded).hexdigest()}  {name}\n".encode()
             for file, content in ((name, b"data"), (f"{name}.sha256", line)):
-                sha256 = await spool.receive(file, chunks(content), lambda _: None)
-                sent = FileFingerprint(size_bytes=len(content), sha256=sha256)
+                await spool.receive(file, chunks(content), lambda _: None)
+                sent = FileFingerprint(size_bytes=len(content), sha256=hashlib.sha256(content).hexdigest())
                 await store.store_companion(file, spool.part_path(file), sent, lambda _: None)
     async with loaded(f"{site.address}/good.db") as snapshot:
         assert snapshot.path.read_bytes() == b"data"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import errno
 from collections.abc import AsyncIterator
-from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -30,8 +29,8 @@ def metadata() -> BackupMetadata:
     return describe_backup(CLUSTER, AT, host_facts, snapshot_facts(1, size_bytes=len(CONTENT)))
 
 
-def receive(directory: BackupDirectory) -> str:
-    return asyncio.run(directory.spool.receive(NAME, chunks(CONTENT[:5], CONTENT[5:]), lambda _: None))
+def receive(directory: BackupDirectory) -> None:
+    asyncio.run(directory.spool.receive(NAME, chunks(CONTENT[:5], CONTENT[5:]), lambda _: None))
 
 
 def store(directory: BackupDirectory) -> Path:
@@ -44,7 +43,7 @@ def list_backups(directory: BackupDirectory, cluster: str = CLUSTER) -> tuple[St
 
 def test_backup_is_listed_only_when_complete(tmp_path: Path) -> None:
     directory = BackupDirectory(tmp_path / "new" / "backups")
-    assert receive(directory) == sha256(CONTENT).hexdigest()
+    receive(directory)
     assert list_backups(directory) == ()
     path = store(directory)
     assert path.read_bytes() == CONTENT
