@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
+from orchestrator.adapters.stores.atomic_file import atomic_file
+from orchestrator.adapters.stores.spool import cannot_write_error
 from orchestrator.app.replay.request import Confirmation, ReplayRequest
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, errors_with_original_name
 from orchestrator.app.session.session import Session
@@ -88,15 +87,8 @@ async def load_snapshot(request: SnapshotRequest, session: Session, keys: KeySou
 
 def save_snapshot(snapshot: ReadableSnapshot, path: Path) -> None:
     """Copy a snapshot to a private file, which appears only when it is complete. Raises UsageError."""
-    part = path.with_name(f"{path.name}.part")
     try:
-        with snapshot.path.open("rb") as source, create_private_file(part) as file:
+        with snapshot.path.open("rb") as source, atomic_file(path) as file:
             shutil.copyfileobj(source, file, 1 << 20)
-            file.flush()
-            os.fsync(file.fileno())
-        part.rename(path)
     except OSError as error:
         raise cannot_write_error(path, error) from error
-    finally:
-        with suppress(OSError):
-            part.unlink()

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
+from orchestrator.adapters.stores.atomic_file import move_into_place
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
 from orchestrator.adapters.user_file import read_file
 from orchestrator.core.backups.catalog import (
@@ -74,7 +75,7 @@ class BackupDirectory:
                 file.write(format_metadata(metadata).encode())
                 file.flush()
                 os.fsync(file.fileno())
-            self._rename(self._ensure_in_directory(part), path)
+            move_into_place(self._ensure_in_directory(part), path)
         except OSError as error:
             if not path.exists():
                 metadata_path.unlink()
@@ -85,19 +86,10 @@ class BackupDirectory:
         """Move ``part``, a backup's extra file such as its secrets archive, to the name ``file``. Return its path."""
         path = self.path / file
         try:
-            self._rename(self._ensure_in_directory(part), path)
+            move_into_place(self._ensure_in_directory(part), path)
         except OSError as error:
             raise cannot_write_error(path, error) from error
         return str(path)
-
-    def _rename(self, local_part: Path, path: Path) -> None:
-        """Rename a file and fsync the directory, so that the new name survives a power failure."""
-        local_part.rename(path)
-        directory = os.open(self.path, os.O_RDONLY)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
 
     def _ensure_in_directory(self, part: Path) -> Path:
         """Return the part file's path in this directory. If the file is elsewhere, copy it here first.

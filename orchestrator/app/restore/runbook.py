@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from orchestrator.adapters.stores.atomic_file import move_into_place
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error
 from orchestrator.adapters.templates import read_templates
 from orchestrator.app.restore.saved_plan import save_output
@@ -34,7 +35,7 @@ async def _save(source: PushSource, path: Path) -> None:
     spool = Spool(path.parent)
     try:
         await spool.receive(path.name, source.chunks(0), lambda _: None)
-        spool.part_path(path.name).rename(path)
+        move_into_place(spool.part_path(path.name), path)
     except OSError as error:
         raise cannot_write_error(path, error) from error
     finally:
