@@ -11,18 +11,25 @@ import yaml
 from yaml import MappingNode, Node, ScalarNode, SequenceNode
 
 from orchestrator.core.inventory.document import MAX_CHARACTERS, Fault, Mark, MarkedDocument, Path, Scalar, format_path
+from orchestrator.core.yaml_limits import (
+    FAST_LOADER,
+    MAX_DEPTH,
+    SizeLimit,
+    TooDeepError,
+    TooLargeError,
+    check_documents,
+)
 
 _TAG_PREFIX = "tag:yaml.org,2002:"
 _KNOWN_TAGS = {"str", "int", "float", "bool", "null", "timestamp", "map", "seq", "merge", "value"}
 # An inventory of 1,000 hosts has about 10,000 nodes; aliases of aliases can expand to billions.
 _MAX_NODES = 200_000
-_MAX_DEPTH = 100
+_SIZE_LIMIT = SizeLimit(per_value=1, per_character=0, max_size=_MAX_NODES)
 _TOO_MANY = f"exceeds the limit of {_MAX_NODES:,} values once its aliases are expanded"
 _TOO_LONG = f"exceeds the limit of {MAX_CHARACTERS:,} characters once its aliases and paths are expanded"
-_TOO_DEEP = f"exceeds the limit of {_MAX_DEPTH} levels; check for an alias inside the block that it refers to"
+_TOO_DEEP = f"exceeds the limit of {MAX_DEPTH} levels; check for an alias inside the block that it refers to"
 # An invalid document up to this size is parsed again for a better error message, which takes up to about a second.
 _MAX_REPARSE_CHARACTERS = 100_000
-_FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _INVISIBLE = re.compile("[\xa0\u2000-\u200f\u202f\u205f\u2060\u3000\ufeff]")
 
 
@@ -50,46 +57,23 @@ def read_yaml(text: str, *, as_ansible: bool = False) -> MarkedDocument:
         before = text[: error.position]
         mark = Mark(before.count("\n") + 1, error.position - (before.rfind("\n") + 1) + 1)
         return _failed_document(mark, f"character U+{error.character:04X} is not allowed in YAML")
-    except RecursionError:
+    except TooLargeError:
+        return _failed_document(Mark(1, 1), _TOO_MANY)
+    except (TooDeepError, RecursionError):
         return _failed_document(Mark(1, 1), _TOO_DEEP)
     return MarkedDocument(data, reader.keys, reader.values, tuple(reader.faults))
 
 
 def _compose(text: str) -> Node | None:
-    """Compose the document with the C loader, which is ten times as fast as the Python loader.
-
-    An invalid document is parsed again with the Python loader, which has better error messages.
-    """
+    """Compose the document. An invalid one is parsed again with the Python loader, whose errors are better."""
     try:
-        _check_size(text)
-        node: Node | None = yaml.compose(text, Loader=_FAST_LOADER)
+        next(check_documents(text, _SIZE_LIMIT), None)  # the composer refuses a second document without reading it
+        node: Node | None = yaml.compose(text, Loader=FAST_LOADER)
     except yaml.YAMLError:
         if len(text) > _MAX_REPARSE_CHARACTERS:
             raise
         node = yaml.compose(text, Loader=yaml.SafeLoader)
     return node
-
-
-def _check_size(text: str) -> None:
-    """Raise _LimitError if the document is too large or too deep, or YAMLError if it is invalid.
-
-    This must run before composing, because the C composer recurses without a limit.
-    """
-    nodes = 0
-    sizes: dict[str | None, int] = {}  # the number of nodes under each anchor
-    open_collections: list[tuple[str | None, int]] = []
-    for event in yaml.parse(text, Loader=_FAST_LOADER):
-        if isinstance(event, yaml.CollectionStartEvent):
-            open_collections.append((event.anchor, nodes))
-        elif isinstance(event, yaml.CollectionEndEvent):
-            anchor, start = open_collections.pop()
-            sizes[anchor] = nodes - start
-        if isinstance(event, yaml.AliasEvent):
-            nodes += sizes.get(event.anchor, 1)
-        elif isinstance(event, yaml.NodeEvent):
-            nodes += 1
-        if nodes > _MAX_NODES or len(open_collections) > _MAX_DEPTH:
-            raise _LimitError(_TOO_MANY if nodes > _MAX_NODES else _TOO_DEEP)
 
 
 class _Reader:
@@ -111,7 +95,7 @@ class _Reader:
     def value(self, node: Node, path: Path) -> object:
         """Convert a node to a dict, list, Scalar or None. Raises _LimitError."""
         self._count_node()
-        if len(path) > _MAX_DEPTH:
+        if len(path) > MAX_DEPTH:
             raise _LimitError(_TOO_DEEP)
         self.values[path] = _mark(node.start_mark)
         self._count_characters(sum(len(key) for key in path if isinstance(key, str)))  # any fault here repeats the path

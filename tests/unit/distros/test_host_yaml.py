@@ -6,7 +6,7 @@ import tracemalloc
 
 import pytest
 
-from orchestrator.distros.host_yaml import read_documents
+from orchestrator.distros.host_yaml import read_documents, write_document
 from orchestrator.distros.pod import parse_pod
 
 INVALID_VALUE = "^it has an invalid character, date, number or tag$"
@@ -24,7 +24,7 @@ MERGED = "a0: &a0 {x: 1}\n" + "".join(
     ("text", "reason"),
     [
         (REPEATED, "anchors repeat too much"),
-        ("&a [*a]", "anchors repeat too much"),
+        ("&a [*a]", "nesting depth"),
         ("[" * 100_000, "nesting depth"),
         ("a: 2001-13-45", INVALID_VALUE),
         ("a: " + "9" * 5000, INVALID_VALUE),
@@ -63,3 +63,11 @@ def test_pod_security_context_is_not_copied_per_container() -> None:
 
 def test_list_in_place_of_string_is_ignored() -> None:
     assert parse_pod("kind: Pod\nspec: {containers: [{image: [a]}]}", "etcd.yaml").containers[0].image == ""
+
+
+def test_written_bytes_are_those_whose_hash_earlier_plans_have():
+    shared = {"cpu": "1"}
+    document = {"requests": shared, "limits": shared, "args": ["--a=é", "y", "1e3", "2Gi", "a\nb"]}
+    assert write_document(document) == (
+        'args:\n- "--a=\\xE9"\n- "y"\n- "1e3"\n- 2Gi\n- \'a\n\n  b\'\nlimits: &id001\n  cpu: "1"\nrequests: *id001\n'
+    )
