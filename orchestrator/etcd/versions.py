@@ -1,23 +1,55 @@
-"""Parse and compare the versions that etcd's members, tools and images report."""
+"""Parse and compare versions: those of etcd, of Kubernetes, and of this program."""
 
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 Minor = tuple[int, int]
 """The major and minor number of a version, such as `(3, 5)`."""
+_VERSION = re.compile(r"v?(?P<major>\d{1,9})\.(?P<minor>\d{1,9})(?:\.(?P<patch>\d{1,9}))?")
 
 
 def split_version(text: str) -> tuple[int, int, int] | None:
     """Parse a leading version, such as `v3.5.1` or `3.6.0-rc.0`, into three numbers. Return None if there is none."""
-    match = re.match(r"v?(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?", text)
-    return (int(match[1]), int(match[2]), int(match[3] or 0)) if match else None
+    match = _VERSION.match(text)
+    return _numbers(match) if match else None
 
 
 def minor_version(text: str) -> Minor | None:
     """Return the major and minor number of a leading version, or None if there is none."""
     version = split_version(text)
     return version and version[:2]
+
+
+def find_versions(text: str) -> Iterator[tuple[int, int, int]]:
+    """Yield each version with a `v` in a text, such as `Kubernetes v1.31.0+k3s1` or an image's name.
+
+    The `v` and the second dot tell a version from a registry's address, or from an API version.
+    """
+    for match in _VERSION.finditer(text):
+        if match[0].startswith("v") and text.startswith(".", match.end("minor")):
+            yield _numbers(match)
+
+
+def _numbers(match: re.Match[str]) -> tuple[int, int, int]:
+    return int(match["major"]), int(match["minor"]), int(match["patch"] or 0)
+
+
+def printed_version(text: str) -> str:
+    """Return the numbers in a version such as `Kubernetes v1.34.3-eks-1`; empty if the text has none."""
+    version = next(find_versions(text), None)
+    return format_version(version) if version else ""
+
+
+def kubernetes_minor(text: str) -> int:
+    """Return 30 for a text with `v1.30.2`, or 0 if it has no version of Kubernetes."""
+    return next((minor for major, minor, _ in find_versions(text) if major == 1), 0)
+
+
+def is_newer(version: str, other: str) -> bool:
+    """Return whether ``version``, such as `0.10.0`, is later than ``other``. A text that is no version is oldest."""
+    return (split_version(version) or ()) > (split_version(other) or ())
 
 
 def format_version(version: tuple[int, ...]) -> str:
