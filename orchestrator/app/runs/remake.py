@@ -16,7 +16,7 @@ from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
 from orchestrator.core.text import printable
 from orchestrator.errors import HaltedError, UsageError
-from orchestrator.formats import is_newer
+from orchestrator.etcd.versions import is_newer
 
 
 class MissingSnapshotError(UsageError):

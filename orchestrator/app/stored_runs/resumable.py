@@ -24,7 +24,8 @@ from orchestrator.core.runs.status import is_released, masters_without_markers, 
 from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
 from orchestrator.core.text import join_names, printable
 from orchestrator.errors import HaltedError, LockedError, RefusedError, suggest_command
-from orchestrator.formats import NEWER_RELEASE_MESSAGE, is_newer
+from orchestrator.etcd.versions import is_newer
+from orchestrator.formats import NEWER_RELEASE_MESSAGE
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:

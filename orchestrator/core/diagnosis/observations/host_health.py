@@ -13,7 +13,7 @@ from orchestrator.core.diagnosis.observations.master_leases import MasterLeases,
 from orchestrator.core.diagnosis.observations.symptoms import wal_directory
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent, printed_version
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.network import api_addresses
 from orchestrator.core.hosts.queries import client_values, parse_http
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
@@ -22,6 +22,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 from orchestrator.etcd.members import ResponseError, parse_range
+from orchestrator.etcd.versions import printed_version
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.nodes import read_lease_expiry
 
