@@ -5,7 +5,6 @@ Each file has a format number under the key `format`. The number rises when the 
 
 from __future__ import annotations
 
-import re
 from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
@@ -33,12 +32,6 @@ def check_format(number: object, newest: int) -> None:
         raise FormatError("damaged: it has no valid format number")
     if number > newest:
         raise NewerFormatError(f"in format {number}, {NEWER_RELEASE_MESSAGE}")
-
-
-def is_newer(version: str, other: str) -> bool:
-    """Return whether ``version``, such as `0.10.0`, is later than ``other``."""
-    first, second = ([int(part) for part in re.findall(r"[0-9]{1,9}", text)[:3]] for text in (version, other))
-    return first > second
 
 
 def load_stored(text: bytes, newest: int) -> dict[str, Any]:

@@ -12,7 +12,6 @@ from dataclasses import replace
 from orchestrator.core.hosts.distro import Controllers, service_name
 from orchestrator.core.hosts.flags import MAX_FLAGS, extract_flags, input_files
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import printed_version
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.call import Exec
 from orchestrator.core.model.check_name import Check
@@ -22,6 +21,7 @@ from orchestrator.distros import common, host_files
 from orchestrator.distros.settings import build_api_server_facts
 from orchestrator.distros.static_pods import with_static_pods
 from orchestrator.distros.unit import read_service
+from orchestrator.etcd.versions import printed_version
 
 
 class SystemdControlPlane:

@@ -29,7 +29,8 @@ from orchestrator.core.runs.parked_pods import PARKED_SCRIPT
 from orchestrator.core.runs.past import ObservedRun, past_runs
 from orchestrator.core.scripts import host_calls
 from orchestrator.errors import RefusedError, UsageError, suggest_command
-from orchestrator.formats import FormatError, NewerFormatError, is_newer
+from orchestrator.etcd.versions import is_newer
+from orchestrator.formats import FormatError, NewerFormatError
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.releases import FOLDER, RELEASES, written_by

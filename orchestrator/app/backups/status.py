@@ -6,6 +6,7 @@ import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.stores.atomic_file import atomic_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import find_untrusted, list_directories, query_schedules
@@ -26,8 +27,8 @@ from orchestrator.core.report.backups.monitoring import NagiosResult, nagios_res
 from orchestrator.core.report.backups.status import ScheduleStatus
 from orchestrator.core.text import join_names
 from orchestrator.core.times import parse_period
-from orchestrator.distros.join.kubeadm_facts import kubernetes_minor
 from orchestrator.errors import OrchestratorError, UsageError
+from orchestrator.etcd.versions import kubernetes_minor
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,12 +126,10 @@ def write_metrics(path: Path, text: str) -> None:
 
     Raises OrchestratorError.
     """
-    part = path.with_name(f".{path.name}.part")
+    hidden_part = path.with_name(f".{path.name}.part")
     try:
-        part.unlink(missing_ok=True)  # another user may have planted a symlink to one of our files here
-        with part.open("x", encoding="utf-8") as file:
-            file.write(text)
-        part.chmod(0o644)  # node_exporter runs as another user, and skips a file that it cannot read
-        part.replace(path)
+        # node_exporter runs as another user, and skips a file that it cannot read.
+        with atomic_file(path, part=hidden_part, mode=0o644) as file:
+            file.write(text.encode())
     except OSError as error:
         raise OrchestratorError(f"cannot write {path}: {error.strerror}") from error

@@ -28,6 +28,7 @@ from orchestrator.core.plans.master import Machine
 from orchestrator.core.plans.rebuild.planner import ControlPlaneFiles
 from orchestrator.core.text import join_names, printable
 from orchestrator.distros.rebuild.kubeadm_archive import ArchivedFiles
+from orchestrator.etcd.versions import minor_version
 from orchestrator.kubernetes.store import StoredObject
 
 _CONFIGURATIONS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
@@ -90,9 +91,9 @@ def _has_conditions(files: ArchivedFiles, scan: SnapshotScan) -> bool:
     manifests = b"\n".join(file.content for file in chain(*files.values()) if "apiserver" in file.path)
     if b"AdmissionWebhookMatchConditions=false" in manifests:
         return False
-    minors = re.findall(r"apiserver[\w-]*:v1\.(\d+)", manifests.decode(errors="replace"))
-    minors = minors or re.findall(r"\b1\.(\d+)\.", " ".join(scan.settings.kubernetes_versions))
-    return all(int(minor) >= FIRST_MINOR_WITH_CONDITIONS for minor in minors)
+    tags = re.findall(r"apiserver[\w-]*:(v1\.\d\S*)", manifests.decode(errors="replace"))
+    versions = map(minor_version, tags or scan.settings.kubernetes_versions)
+    return all(version >= (1, FIRST_MINOR_WITH_CONDITIONS) for version in versions if version)
 
 
 def _steps(

@@ -10,6 +10,7 @@ from enum import StrEnum
 
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
+from orchestrator.etcd.versions import printed_version
 from orchestrator.kubernetes.mirror_pods import MirrorPod
 
 DOCKER = "docker"
@@ -101,12 +102,6 @@ def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Ku
         lacks_kubeconfig="kubeconfig" in missing,
         lacks_config="config" in missing,
     )
-
-
-def printed_version(text: str) -> str:
-    """Return the numbers in a version such as `Kubernetes v1.34.3-eks-1`; empty if the text has none."""
-    match = re.search(r"\bv([0-9]{1,4}\.[0-9]{1,4}\.[0-9]{1,4})", text)
-    return match[1] if match else ""
 
 
 def node_name(text: str) -> str:

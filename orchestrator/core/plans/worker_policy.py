@@ -15,7 +15,7 @@ from orchestrator.core.inventory.defaults import default_batch, default_max_fail
 from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Inventory, Role
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.services import managed_units
-from orchestrator.formats import is_newer
+from orchestrator.etcd.versions import is_newer
 
 _FIRST_RELEASE_WITH_DEFAULTS = "0.13.0"
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, printed_version
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.value import API_SERVER, KUBELET, ComponentSettings, MasterSettings, pod_settings
-from orchestrator.etcd.versions import split_version
+from orchestrator.etcd.versions import printed_version, split_version
 from orchestrator.kubernetes.bindings import Grant
 from orchestrator.kubernetes.nodes import Node
 

@@ -10,12 +10,13 @@ from typing import Any
 from orchestrator.core.hosts.flags import MAX_FLAGS, FlagPairs, extract_flags
 from orchestrator.core.hosts.join.kubeadm import KubeadmCluster, KubeadmMachine
 from orchestrator.core.hosts.join.node_marks import NodeMarks, Taint
-from orchestrator.core.hosts.kubelet import StaticPod, printed_version
+from orchestrator.core.hosts.kubelet import StaticPod
 from orchestrator.core.hosts.network import is_address, parse_names
 from orchestrator.core.hosts.parse_host import parse_disk
 from orchestrator.distros.host_yaml import read_documents
 from orchestrator.distros.pod import ManifestError
 from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.etcd.versions import kubernetes_minor, printed_version
 from orchestrator.kubernetes.bindings import Grant
 from orchestrator.reasons import InvalidValueError
 
@@ -118,11 +119,6 @@ def _grants(text: str) -> frozenset[Grant]:
 
 def read_taint(entry: Mapping[str, object]) -> Taint:
     return Taint(*(str(entry.get(key, "")) for key in Taint._fields))
-
-
-def kubernetes_minor(version: str) -> int:
-    match = re.search(r"v1\.(\d{1,3})\.", version)
-    return int(match[1]) if match else 0
 
 
 def _node_names(text: str) -> frozenset[str]:

@@ -21,10 +21,11 @@ from orchestrator.core.settings.revert import revert_manifest
 from orchestrator.core.text import to_int
 from orchestrator.distros.encryption_file import has_encryption_keys
 from orchestrator.distros.host_yaml import read_mapping, write_document
-from orchestrator.distros.join.kubeadm_facts import kubernetes_minor, lookup
+from orchestrator.distros.join.kubeadm_facts import lookup
 from orchestrator.distros.pod import parse_pod
 from orchestrator.distros.rebuild.host_needs import pod_paths
 from orchestrator.distros.static_pods import read_static_pod
+from orchestrator.etcd.versions import kubernetes_minor
 from orchestrator.kubernetes.mirror_pods import MirrorPod, entries
 from orchestrator.reasons import InvalidValueError
 

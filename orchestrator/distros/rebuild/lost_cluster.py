@@ -19,7 +19,8 @@ from orchestrator.core.hosts.rebuild.lost_cluster import (
     MasterNode,
 )
 from orchestrator.distros.host_yaml import read_documents
-from orchestrator.distros.join.kubeadm_facts import kubernetes_minor, lookup, read_cluster, read_taint
+from orchestrator.distros.join.kubeadm_facts import lookup, read_cluster, read_taint
+from orchestrator.etcd.versions import kubernetes_minor
 
 _SERVER_URL = re.compile(r"https://[\w.:/\[\]-]{1,300}")
 

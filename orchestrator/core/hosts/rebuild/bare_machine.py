@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from orchestrator.core.hosts.kubelet import printed_version
 from orchestrator.core.hosts.rebuild.opened_paths import OpenedPath, PathKind
 from orchestrator.core.text import printable
+from orchestrator.etcd.versions import printed_version
 
 _MAX_LINES = 1000
 
