@@ -8,6 +8,7 @@ from typing import Any
 import asyncssh
 
 from orchestrator.adapters.ssh.config import ADDRESS_FAMILIES, HostSettings
+from orchestrator.etcd.versions import minor_version
 
 _CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
 """The cipher preference. The leading `^` puts AES-GCM before the other default ciphers.
@@ -16,7 +17,7 @@ AES-GCM takes one OpenSSL call per packet, while ChaCha20, asyncssh's first choi
 sending 1 GiB with AES-GCM costs the client 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
 """
 
-_ASYNCSSH_VERSION = tuple(map(int, asyncssh.__version__.split(".")[:2]))
+_ASYNCSSH_VERSION = minor_version(asyncssh.__version__) or ()
 CA_ARGUMENT = "ca_signature_algs" if _ASYNCSSH_VERSION >= (2, 25) else "signature_algs"
 """The argument to which asyncssh itself maps CASignatureAlgorithms."""
 
