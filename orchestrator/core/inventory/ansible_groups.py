@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import ast
 import re
-import shlex
 import string
 import warnings
 from collections import ChainMap
@@ -16,6 +15,7 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 
 from orchestrator.core.inventory.file_kinds import INI_SECTION, as_mapping
+from orchestrator.core.inventory.shell_words import split_words
 from orchestrator.core.inventory.values import MAX_HOSTS
 from orchestrator.errors import UsageError
 from orchestrator.reasons import InvalidValueError, reason_for
@@ -25,7 +25,7 @@ MAX_ENTRIES = 100_000
 """The limit on the hosts and child groups listed in all groups together, counting every repetition."""
 MAX_GROUP_DEPTH = 50
 _MAX_LINE_CHARACTERS = 500_000
-"""`shlex` takes quadratic time for a host's line. A system's CA bundle has about 220,000."""
+"""The limit for a host's line. A system's CA bundle has about 220,000."""
 VAULT_MARKER = "$ANSIBLE_VAULT"
 """The text that marks a value as encrypted with ansible-vault."""
 _RANGE = re.compile(r"\[([0-9]{0,18}|[A-Za-z]):([0-9]{1,18}|[A-Za-z])(?::([1-9][0-9]{0,17}))?\]")
@@ -240,7 +240,7 @@ def _read_line(inventory: AnsibleInventory, group: AnsibleGroup, kind: str, line
     elif len(line) > _MAX_LINE_CHARACTERS:
         raise InvalidValueError(f"it exceeds the limit of {_MAX_LINE_CHARACTERS:,} characters")
     else:
-        pattern, *words = shlex.split(line, comments=True) if re.search(r"[\"'#\\]", line) else line.split()
+        pattern, *words = split_words(line) if re.search(r"[\"'#\\]", line) else line.split()
         inventory.add_hosts(group, pattern, dict(map(_split_assignment, words)))
 
 
