@@ -17,8 +17,15 @@ from orchestrator.core.inventory.ansible_groups import as_variables
 from orchestrator.core.inventory.ansible_roles import GroupChoice
 from orchestrator.core.inventory.draft import BastionCollector, Draft, DraftHost, derive_cluster_name
 from orchestrator.core.inventory.file_kinds import as_mapping
-from orchestrator.core.inventory.terraform_roles import assign_output_roles, hosts_in, read_host_lists
+from orchestrator.core.inventory.terraform_roles import (
+    HostLists,
+    assign_output_roles,
+    hosts_in,
+    read_host_lists,
+    with_addresses,
+)
 from orchestrator.core.inventory.values import Login, is_host_key
+from orchestrator.core.text import join_names
 from orchestrator.errors import UsageError
 
 KUBEONE_HOSTS_OUTPUT = "kubeone_hosts"
@@ -51,14 +58,18 @@ def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str, 
     control = as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane"))
     if control and not choice:
         return _draft_from_kubeone(control, values, name, distribution)
-    lists = read_host_lists(values)
+    all_lists = read_host_lists(values)
+    lists = with_addresses(all_lists)
     roles = assign_output_roles(lists, choice or GroupChoice())
     masters = hosts_in(lists, roles.masters)
     api_servers = _without_addresses_of(hosts_in(lists, roles.control_plane), masters)
     workers = _without_addresses_of(hosts_in(lists, roles.workers), masters + api_servers)
     used = {*roles.masters, *roles.control_plane, *roles.workers}
-    left_out = [f"the output {key}: not chosen with --masters or --workers" for key in lists if key not in used]
-    with_hosts = {key.partition(".")[0] for key in lists}
+    unchosen = lists.keys() - used
+    candidates = {key: hosts for key, hosts in all_lists.items() if key not in unchosen}
+    left_out = list(_hosts_without_address(candidates, masters + api_servers + workers))
+    left_out += [f"the output {key}: not chosen with --masters or --workers" for key in lists if key in unchosen]
+    with_hosts = {key.partition(".")[0] for key in all_lists}
     left_out += [f"the output {key}: no host's address" for key in values if key not in with_hosts]
     draft = replace(
         _make_draft(name, distribution, masters, workers),
@@ -67,6 +78,14 @@ def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str, 
         left_out=tuple(left_out),
     )
     return draft.with_defaults()
+
+
+def _hosts_without_address(lists: HostLists, drafted: Iterable[DraftHost]) -> Iterator[str]:
+    """Yield a note for each list with such hosts, unless another list has supplied their addresses."""
+    drafted_names = {host.name for host in drafted}
+    for key, hosts in lists.items():
+        if missing := [host.name for host in hosts if not host.address and host.name not in drafted_names]:
+            yield f"{join_names(missing)} in the output {key}: no address"
 
 
 def _without_addresses_of(hosts: list[DraftHost], others: list[DraftHost]) -> list[DraftHost]:
@@ -92,6 +111,10 @@ def _draft_from_kubeone(
         for pool, hosts in {"control_plane": control, **pools}.items()
         if hosts.get("ssh_agent_socket") not in (None, "", "env:SSH_AUTH_SOCK")
     ]
+    for pool, hosts in {"control_plane": control, **pools}.items():
+        for position, (*addresses, _) in enumerate(_kubeone_rows(hosts), 1):
+            if not any(addresses):
+                left_out.append(f"number {position} in {pool}: no address")
     draft = _make_draft(name or str(control.get("cluster_name") or ""), distribution, masters, workers)
     return replace(draft, bastions=bastions.hosts, left_out=tuple(left_out)).with_defaults()
 
@@ -107,10 +130,7 @@ def _kubeone_hosts(pool: Mapping[str, object], bastions: BastionCollector) -> It
     if address := settings.get("bastion"):
         host_key, port = _as_host_key(settings.get("bastion_host_key", "")), _as_port(settings.get("bastion_port", ""))
         jump = bastions.add([DraftHost(address, address, host_key, settings.get("bastion_user") or user, port, key)])
-    columns = [
-        _as_strings(pool.get(column)) for column in ("hostnames", "public_address", "private_address", "ssh_hosts_keys")
-    ]
-    for name, public, private, host_key in zip_longest(*columns, fillvalue=""):
+    for name, public, private, host_key in _kubeone_rows(pool):
         if address := public or private or name:
             yield DraftHost(
                 name or address,
@@ -121,6 +141,12 @@ def _kubeone_hosts(pool: Mapping[str, object], bastions: BastionCollector) -> It
                 key,
                 jump,
             )
+
+
+def _kubeone_rows(pool: Mapping[str, object]) -> Iterator[tuple[str, ...]]:
+    """Yield each host's name, public address, private address and host key."""
+    columns = ("hostnames", "public_address", "private_address", "ssh_hosts_keys")
+    return zip_longest(*(_as_strings(pool.get(column)) for column in columns), fillvalue="")
 
 
 def _as_strings(value: object) -> list[str]:

@@ -14,7 +14,9 @@ from dataclasses import dataclass
 
 from orchestrator.core.inventory.ansible_roles import role_and_stem
 from orchestrator.core.inventory.draft import DraftHost
-from orchestrator.core.inventory.values import is_user_name
+from orchestrator.core.inventory.values import Login, is_user_name, parse_login
+from orchestrator.core.text import printable
+from orchestrator.errors import UsageError
 
 ADDRESS_WORDS = r"ips?|ipv[46]|addr|address(es)?|dns|fqdns?|hostnames?|hosts?|public|private|internal|external"
 _NO_HOST_WORDS = (
@@ -22,6 +24,8 @@ _NO_HOST_WORDS = (
     r"|password|token|secret|key"
 )
 _DNS_NAME = re.compile(r"([A-Za-z0-9][A-Za-z0-9-]*\.)*[A-Za-z][A-Za-z0-9-]*")
+_MAX_ADDRESSES = 100_000
+"""The limit for an output's hosts times its fields with an address."""
 _NAME_FIELDS = ("name", "hostname", "node_name", "vm_name")
 _USER_FIELDS = ("ssh_user", "user", "username")
 _ROLE_FIELDS = ("role", "node_role", "node_type", "type")
@@ -31,7 +35,10 @@ Fields = Mapping[str, object]
 
 @dataclass(frozen=True, slots=True)
 class ListedHost:
-    """``role_hint`` is the host's own word for its role, or else its name."""
+    """``role_hint`` is the host's own word for its role, or else its name.
+
+    The host's address is empty if Terraform has null or an empty text for it, as for a stopped machine.
+    """
 
     host: DraftHost
     role_hint: str
@@ -44,7 +51,8 @@ def host_lists(name: str, value: object) -> Iterator[tuple[str, list[ListedHost]
     if not isinstance(value, Mapping):
         items = _flatten(value)
         if any(isinstance(item, Mapping) for item in items):
-            yield from _lists_by_field(name, [("", item) for item in items if isinstance(item, Mapping)])
+            objects = [item or {} for item in items if item is None or isinstance(item, Mapping)]
+            yield from _lists_by_field(name, [("", fields) for fields in objects])
         else:
             yield from _addresses(name, [("", item) for item in items])
     elif any(_is_field(key) and not _is_collection(item) for key, item in value.items()):
@@ -103,7 +111,7 @@ def _flatten(value: object) -> list[object]:
     if isinstance(value, list):
         return [item for part in value for item in _flatten(part)]
     if isinstance(value, str):
-        return [part.strip() for part in re.split(r"[,\n]", value)]
+        return [part.strip() for part in re.split(r"[,\n]", value.strip(", \n"))]
     return [value]
 
 
@@ -115,31 +123,48 @@ def _addresses(name: str, entries: Sequence[tuple[str, object]]) -> Iterator[tup
     role, stem = role_and_stem(name)
     may_be_name = has_word(name, ADDRESS_WORDS) or (role is not None and stem <= {"k8s"})
     hosts = []
-    for key, value in entries:
-        if address := _as_address(value, may_be_name=may_be_name):
-            hosts.append(ListedHost(DraftHost(key or address, address), key))
-    if hosts:
+    for position, (key, value) in enumerate(entries, 1):
+        if login := _as_login(value, may_be_name=may_be_name):
+            host = DraftHost(key or login.address, login.address, user=login.user, port=login.port)
+            hosts.append(ListedHost(host, key))
+        elif value in (None, ""):
+            hosts.append(_without_address(key, position, key))
+    is_nested_role = role is not None and "." in name  # only a whole output is reported for having no address at all
+    if any(listed.host.address or is_nested_role for listed in hosts):
         yield name, hosts
 
 
+def _without_address(name: str, position: int, role_hint: str) -> ListedHost:
+    return ListedHost(DraftHost(name or f"number {position}", ""), role_hint)
+
+
 def _lists_by_field(name: str, objects: Sequence[tuple[str, Fields]]) -> Iterator[tuple[str, list[ListedHost]]]:
-    by_field: dict[str, list[ListedHost]] = {}
-    for key, fields in objects:
-        host_name = _first_text(fields, _NAME_FIELDS) or key
-        user = _first_text(fields, _USER_FIELDS)
-        role_hint = _first_text(fields, _ROLE_FIELDS)
-        if role_and_stem(role_hint)[0] is None:
-            role_hint = host_name
-        for field, address in _address_fields(fields):
-            host = DraftHost(host_name or address, address, user=user if is_user_name(user) else "")
-            by_field.setdefault(field, []).append(ListedHost(host, role_hint))
-    if len(by_field) > 1:  # then it is only the host's name
-        by_field.pop("hostname", None)
-    for field, hosts in by_field.items():
-        yield (name if len(by_field) == 1 else f"{name}.{field}"), hosts
+    logins = [dict(_address_fields(fields)) for _, fields in objects]
+    address_fields = list(dict.fromkeys(field for by_field in logins for field in by_field))
+    if len(address_fields) > 1 and "hostname" in address_fields:  # then it is only the host's name
+        address_fields.remove("hostname")
+    if len(address_fields) * len(objects) > _MAX_ADDRESSES:
+        raise UsageError(printable(f"the output {name} exceeds the limit of {_MAX_ADDRESSES:,} addresses"))
+    for field in address_fields:
+        hosts = []
+        for index, (key, fields) in enumerate(objects):
+            hosts.append(_listed_host(key, fields, logins[index].get(field), position=index + 1))
+        yield (name if len(address_fields) == 1 else f"{name}.{field}"), hosts
 
 
-def _address_fields(fields: Fields) -> Iterator[tuple[str, str]]:
+def _listed_host(key: str, fields: Fields, login: Login | None, position: int) -> ListedHost:
+    name = _first_text(fields, _NAME_FIELDS) or key
+    role_hint = _first_text(fields, _ROLE_FIELDS)
+    if role_and_stem(role_hint)[0] is None:
+        role_hint = name
+    if login is None:
+        return _without_address(name, position, role_hint)
+    user = login.user or _first_text(fields, _USER_FIELDS)
+    host = DraftHost(name or login.address, login.address, user=user if is_user_name(user) else "", port=login.port)
+    return ListedHost(host, role_hint)
+
+
+def _address_fields(fields: Fields) -> Iterator[tuple[str, Login]]:
     """Yield one host's addresses. Each position in a list is a field of its own, because it is another network.
 
     A whole resource has them in a nested block, such as `network_interface`.
@@ -151,9 +176,9 @@ def _address_fields(fields: Fields) -> Iterator[tuple[str, str]]:
         for index, item in enumerate(_flatten(value)):
             name = f"{field}{index + 1}" if index else str(field)
             if isinstance(item, Mapping):
-                yield from ((f"{name}.{inner}", address) for inner, address in _address_fields(item))
-            elif address := _as_address(item, may_be_name=may_be_name):
-                yield name, address
+                yield from ((f"{name}.{inner}", login) for inner, login in _address_fields(item))
+            elif login := _as_login(item, may_be_name=may_be_name):
+                yield name, login
 
 
 def _first_text(fields: Fields, names: Sequence[str]) -> str:
@@ -164,10 +189,24 @@ def _first_text(fields: Fields, names: Sequence[str]) -> str:
     return ""
 
 
-def _as_address(value: object, *, may_be_name: bool) -> str | None:
-    """Return the address in a value. An id or a machine type looks like a DNS name, so the context must allow one."""
+def _as_login(value: object, *, may_be_name: bool) -> Login | None:
+    """Parse an address, or `USER@ADDRESS[:PORT]`. Without a user, a port is more likely that of a service."""
     if not isinstance(value, str):
         return None
+    login = Login("", value, None)
+    if "@" in value:
+        try:
+            login = parse_login(value)
+        except UsageError:
+            return None
+        if not is_user_name(login.user):
+            return None
+    address = _as_address(login.address, may_be_name=may_be_name)
+    return login._replace(address=address) if address else None
+
+
+def _as_address(value: str, *, may_be_name: bool) -> str | None:
+    """Return the address in a value. An id or a machine type looks like a DNS name, so the context must allow one."""
     try:
         interface = ipaddress.ip_interface(value)
     except ValueError:

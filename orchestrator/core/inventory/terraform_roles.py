@@ -41,6 +41,15 @@ def read_host_lists(values: Mapping[str, object]) -> dict[str, list[DraftHost]]:
     return lists
 
 
+def with_addresses(lists: HostLists) -> HostLists:
+    """Return the lists without the hosts that have no address, and without the lists that this leaves empty."""
+    kept = {}
+    for name, hosts in lists.items():
+        if addressed := [host for host in hosts if host.address]:
+            kept[name] = addressed
+    return kept
+
+
 def _part_name(name: str, listed: ListedHost, hosts: Sequence[ListedHost]) -> str:
     is_general = _role(name) is None or (_role(name) == WORKERS_PATTERN and has_word(name, "nodes?"))
     has_masters = any(_role(host.role_hint) in (ETCD_PATTERN, CONTROL_PLANE_PATTERN) for host in hosts)
@@ -72,8 +81,8 @@ def hosts_in(lists: HostLists, names: Iterable[str]) -> list[DraftHost]:
 def _families(lists: HostLists, role: str) -> dict[Stem, list[str]]:
     names = [name for name in lists if _role(name) == role]
     # Beside addresses, short names are only the hosts' names. And beside `k8s_masters`, `db_masters` is a database.
-    with_addresses = [name for name in names if not _has_only_short_names(lists[name])]
-    names = with_addresses or names
+    beyond_names = [name for name in names if not _has_only_short_names(lists[name])]
+    names = beyond_names or names
     of_kubernetes = [name for name in names if "k8s" in _parse(name)[1]]
     names = of_kubernetes or names
     families: dict[Stem, list[str]] = {}

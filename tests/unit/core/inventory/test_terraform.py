@@ -153,3 +153,47 @@ def test_errors_list_the_outputs():
         convert({"vpc": "vpc-1", "kubeone_hosts": {}})
     with pytest.raises(UsageError, match="workers' addresses"):
         convert({"masters": MASTERS, "workers": WORKERS, "ci_worker_ips": ["10.9.9.9"]})
+
+
+@pytest.mark.parametrize("shape", ["list", "joined", "map", "map of lists", "list of objects"])
+def test_user_before_an_address_is_the_login(shape):
+    logins = {name: f"ops@{address}" for name, address in MASTERS.items()}
+    draft = convert({"masters": SHAPES[shape](logins), "workers": ["core@[fd00::21]:2222"]})
+    assert addresses(draft) == (list(MASTERS.values()), ["fd00::21"])
+    assert [(host.user, host.port) for host in draft.hosts] == [("ops", None), ("ops", None), ("core", 2222)]
+
+
+@pytest.mark.parametrize("text", ["ops@example.com", "postgres://shop:pw@10.0.0.9:5432", "ssh ops@10.0.0.9", "@"])
+def test_other_text_with_an_at_sign_is_no_host(text):
+    draft = convert({"masters": MASTERS, "worker_contact": text})
+    assert draft.left_out == ("the output worker_contact: no host's address",)
+
+
+@pytest.mark.parametrize("nothing", [None, ""])
+@pytest.mark.parametrize(
+    ("shape", "name"),
+    [("list", "number 3"), ("map", "shop-cp-3"), ("list of objects", "shop-cp-3"), ("map of objects", "shop-cp-3")],
+)
+def test_host_without_an_address_is_reported(shape, name, nothing):
+    draft = convert({"masters": SHAPES[shape](MASTERS | {"shop-cp-3": nothing})})
+    assert addresses(draft) == (list(MASTERS.values()), [])
+    assert draft.left_out == (f"{name} in the output masters: no address",)
+
+
+@pytest.mark.parametrize(
+    ("values", "note"),
+    [
+        ({"vms": MASTERS | {"shop-worker-1": None}}, "shop-worker-1 in the output vms.workers"),
+        ({"shop": {"masters": ["10.0.0.11"], "workers": [None]}}, "number 1 in the output shop.workers"),
+        ({"masters": [{"ip": "10.0.0.11"}, None]}, "number 2 in the output masters"),
+        ({"kubeone_hosts": {"control_plane": {"public_address": ["10.0.0.11", None]}}}, "number 2 in control_plane"),
+    ],
+)
+def test_null_is_reported_wherever_it_is(values, note):
+    assert convert(values).left_out == (f"{note}: no address",)
+
+
+def test_null_on_a_network_that_was_not_chosen_is_not_reported():
+    masters = [{"private_ip": "10.0.0.11", "public_ip": "192.0.2.11"}, {"private_ip": "10.0.0.12", "public_ip": None}]
+    draft = convert({"masters": masters}, GroupChoice(("masters.private_ip",), ()))
+    assert draft.left_out == ("the output masters.public_ip: not chosen with --masters or --workers",)
