@@ -95,8 +95,6 @@ class SnapshotFacts(Frozen):
         stored_with: For each resource, the labels of the keys that encrypt its objects at rest. A label is the provider
             and the key's name, such as `aescbc key1`, and holds no key material. The entry `identity` means that some
             objects are unencrypted.
-        secret_keys: The labels of the encryption keys of Secrets only, not etcd keys. Plans of older releases have this
-            field but not ``stored_with``.
         auth_enabled: Whether etcd's own authentication is on.
     """
 
@@ -120,12 +118,20 @@ class SnapshotFacts(Frozen):
     alarms: tuple[str, ...]  # such as "NOSPACE on 8e9e05c52164694d"
     kube_system_uid: str | None = None  # distinguishes one Kubernetes cluster from another
     newest_renewal_utc: str | None = None  # the newest lease renewal, which approximates the snapshot's time
-    secret_keys: tuple[str, ...] = ()
     api_servers: tuple[str, ...] = ()  # addresses of the API servers that used the cluster
     nodes: tuple[str, ...] = ()  # names of the Kubernetes Nodes
     auth_enabled: bool = False
     stored_with: dict[str, tuple[str, ...]] = Field(default_factory=dict)
     managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
+
+
+def migrate_secret_keys(facts: object) -> None:
+    """Convert stored `SnapshotFacts` in place. Release 0.1.0 recorded only the encryption keys of Secrets."""
+    if not isinstance(facts, dict):
+        return
+    secret_keys = facts.pop("secret_keys", None)
+    if secret_keys and not facts.get("stored_with"):
+        facts["stored_with"] = {"secrets": secret_keys}
 
 
 def body_bytes(size_bytes: int) -> int:

@@ -119,7 +119,6 @@ class Contents(Frozen):
         """The description of the snapshot's cluster, as fields for ``etcd.snapshot.SnapshotFacts``."""
         return {
             "kube_system_uid": self.kube_system_uid,
-            "secret_keys": self.secret_encryption_keys,
             "newest_renewal_utc": self.newest_renewal_utc,
             "api_servers": self.master_leases,
             "nodes": self.nodes,
@@ -137,11 +136,6 @@ class Contents(Frozen):
             plain[use.resource] -= use.objects
             keys.setdefault(use.resource, []).append(f"{use.provider} {use.key}".strip())
         return {resource: (*names, *(("identity",) if plain[resource] > 0 else ())) for resource, names in keys.items()}
-
-    @property
-    def secret_encryption_keys(self) -> tuple[str, ...]:
-        """The provider and name of each key that encrypts Secrets at rest, such as `aescbc key1`."""
-        return tuple(f"{use.provider} {use.key}".strip() for use in self.encryption if use.resource == "secrets")
 
     def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> "Contents":
         """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else is unchanged.

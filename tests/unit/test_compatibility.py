@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 
 import pytest
 
@@ -11,6 +12,7 @@ from orchestrator.adapters.runs.journal import FileJournal, read_journal
 from orchestrator.app.restore.saved_plan import read_plan
 from orchestrator.core.backups.catalog import (
     describe_stored_backup,
+    format_metadata,
     newer_faulty_backups,
     newest_good_backup,
     read_backup_metadata,
@@ -18,7 +20,7 @@ from orchestrator.core.backups.catalog import (
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_run_lock
 from orchestrator.core.model.call import Script
-from orchestrator.core.model.plan import parse_plan
+from orchestrator.core.model.plan import PLAN_FORMAT, parse_plan
 from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.trust import foreign_parts
 from orchestrator.core.report.plan.applications import release_lines
@@ -31,6 +33,7 @@ from orchestrator.core.scripts import host_calls
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.etcd.versions import is_newer
 from orchestrator.formats import FormatError, NewerFormatError
+from orchestrator.frozen import canonical_text
 from tests.support import builders
 from tests.support.facts_text import facts_text
 from tests.support.releases import FOLDER, RELEASES, written_by
@@ -114,6 +117,13 @@ def test_older_plan_with_a_moved_disk_can_be_resumed(commit, number):
     assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
 
 
+def test_every_listed_release_has_its_files_replayed():
+    page = (this_build.ROOT / "docs/compatibility.md").read_text()
+    listed = set(re.findall(r"(?m)^\| (0\.\d+\.\d+) \|", page))
+    assert this_build.last_release(this_build.CHANGELOG.read_text()) in listed
+    assert listed - set(RELEASES) == {"0.1.0"}  # its folders are named after its two commits
+
+
 def test_older_plan_releases_its_pods_without_the_lock_out_that_its_script_lacks():
     plan = parse_plan(written_by("0.10.0", "plan.json"))
     older = plan.model_copy(update={"files": {PARKED_SCRIPT: "# values: port scheduler pods...\n"}})
@@ -128,6 +138,40 @@ def test_plan_keeps_its_bytes_and_names_its_old_data(release):
     assert all(path.endswith(f".kr-{plan.run}") for path in old_data_paths(plan).values())
     assert (len(plan.members), len(old_data_paths(plan)), plan.had_quorum) == (3, 3, True)
     assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
+
+
+def with_snapshot_keys(release, name, **keys):
+    document = json.loads(written_by(release, name))
+    for part in ("snapshot", "copied_from"):
+        if document.get(part):
+            document[part] |= keys
+    return canonical_text(document).encode()
+
+
+@pytest.mark.parametrize(("parse", "name"), [(parse_plan, "plan.json"), (read_backup_metadata, "backup.json")])
+def test_secret_keys_of_the_first_release_become_stored_with(parse, name):
+    stored = parse(with_snapshot_keys("a8fcae3c", name, secret_keys=["aescbc key1"]))
+    assert stored.snapshot.stored_with == {"secrets": ("aescbc key1",)}
+
+
+def test_plan_of_format_17_keeps_its_hash_and_all_its_encryption_keys():
+    """That commit's planner wrote the plan for a made-up cluster."""
+    text = written_by("55bcb4a9", "encrypted-plan.json")
+    plan = parse_plan(text)
+    assert plan.format == 17
+    assert plan.sha256 == hashlib.sha256(text).hexdigest()
+    assert plan.snapshot.stored_with == {"secrets": ("aescbc key1", "identity"), "configmaps": ("aescbc key2",)}
+    assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
+    shorter = parse_plan(leave_out(plan, ["master-2"]).text)
+    assert shorter.format == PLAN_FORMAT
+    assert shorter.snapshot == plan.snapshot
+
+
+def test_backup_metadata_is_written_as_earlier_releases_read_it():
+    stored_with = {"secrets": ["aescbc key1", "identity"]}
+    text = with_snapshot_keys("0.12.0", "backup.json", secret_keys=["aescbc key1"], stored_with=stored_with)
+    written = json.loads(format_metadata(read_backup_metadata(text)))
+    assert written == json.loads(text) | {"key_fingerprints": []}
 
 
 @each_release

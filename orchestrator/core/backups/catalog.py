@@ -14,12 +14,15 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pydantic import field_serializer
+
+from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.core.times import parse_timestamp
 from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
-from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotFacts, migrate_secret_keys
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
@@ -82,10 +85,22 @@ class _CommonMetadata(Frozen):
     packed: EncodedFile | None = None
 
 
+class RecordedSnapshot(SnapshotFacts):
+    """A snapshot's facts in a metadata file. ``secret_keys`` repeats the encryption keys of Secrets."""
+
+    secret_keys: tuple[str, ...] = ()
+
+
 class BackupMetadata(_CommonMetadata):
     """The metadata of a backup that the `backup` command has taken and verified."""
 
     snapshot: SnapshotFacts
+
+    @field_serializer("snapshot")
+    def _record(self, snapshot: SnapshotFacts) -> RecordedSnapshot:
+        """Keep the shape of format 1. Earlier releases share the store, and would refuse a backup of a new format."""
+        secret_keys = tuple(key for key in snapshot.stored_with.get("secrets", ()) if key != IDENTITY)
+        return RecordedSnapshot(**dict(snapshot), secret_keys=secret_keys)
 
     @property
     def file(self) -> SnapshotFacts | FileFingerprint:
@@ -173,6 +188,7 @@ def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadat
     document = load_stored(text, newest=1)
     snapshot = document.get("snapshot")
     if isinstance(snapshot, dict) and "revision" in snapshot:
+        migrate_secret_keys(snapshot)
         return validate_stored(BackupMetadata, document)
     return validate_stored(ScheduledBackupMetadata, document)
 

@@ -50,7 +50,7 @@ def snapshot_data(snapshot: SnapshotFacts) -> StoredData:
         SNAPSHOT_NAME,
         etcd_version=newest_version(snapshot.cluster_version, snapshot.storage_version),
         size_bytes=snapshot.size_bytes,
-        stored_with=snapshot.stored_with or {"secrets": snapshot.secret_keys},  # older plans have only `secret_keys`
+        stored_with=snapshot.stored_with,
         downgrade_to=minor_version(snapshot.downgrade_to or ""),
         is_snapshot=True,
     )

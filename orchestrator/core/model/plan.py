@@ -52,13 +52,13 @@ from orchestrator.core.text import format_size, pluralize
 from orchestrator.core.transfer.relay import Relay
 from orchestrator.etcd.details import Bump
 from orchestrator.etcd.ids import ClusterIds, predict_ids
-from orchestrator.etcd.snapshot import SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotFacts, migrate_secret_keys
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 17
+PLAN_FORMAT = 18
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -83,6 +83,7 @@ Format 15 adds ``placement``, and ``nodes_since`` in ``parking``. An older relea
 Format 16 adds more kinds of writes and facts to ``placement``.
 Format 17 has all protective writes in ``protection``, and drops ``default_writes``, ``keeps_status`` and
 ``keeps_gates``. It adds the applications' ``restored``, and ``jobs_since`` and ``volumes_since`` in ``parking``.
+Format 18 drops ``secret_keys`` from ``snapshot`` and ``copied_from``.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -593,7 +594,7 @@ class Plan(Frozen):
             return False
         if self.returns_to_outage or self.inventory.has_too_few_masters:
             return True
-        # Before format 8, the rollback of a rebuild did not remember the snapshot.
+        # The rebuilt masters lose their files again. The others may be too few, as after `rollback --without`.
         if self.kind is PlanKind.ROLLBACK and self.rebuild:
             return not self.inventory.is_majority(len(set(self.masters) - set(self.rebuild.hosts)))
         return False
@@ -739,6 +740,8 @@ def parse_plan(text: bytes) -> Plan:
         if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
             _migrate(document)
         _migrate_protection(document)
+        migrate_secret_keys(document.get("snapshot"))
+        migrate_secret_keys(document.get("copied_from"))
     except (KeyError, TypeError, AttributeError) as error:
         raise FormatError("damaged: a part of the plan is missing or has the wrong type") from error
     return validate_stored(Plan, document).with_stored_bytes(text.strip())

@@ -266,7 +266,7 @@ def test_undo_starts_api_servers_on_separate_hosts(
 
 def test_encryption_key_is_required_only_on_api_server_hosts() -> None:
     inventory, facts_by_host = cluster(apart=True)
-    snapshot = snapshot_facts().model_copy(update={"secret_keys": ("aescbc key1",)})
+    snapshot = snapshot_facts().model_copy(update={"stored_with": {"secrets": ("aescbc key1",)}})
     findings = [
         finding
         for finding in check_all(inventory, snapshot, facts_by_host, frozenset())

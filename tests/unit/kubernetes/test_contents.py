@@ -173,7 +173,7 @@ def test_encrypted_value_is_not_unreadable() -> None:
 
 def test_encrypted_secret_with_long_name_is_detected() -> None:
     summary = contents({f"secrets/shop/{'n' * 253}": b"k8s:enc:aescbc:v1:key1:\xff", "secrets/shop/plain": b"k8s\0"})
-    assert summary.secret_encryption_keys == ("aescbc key1",)
+    assert summary.encryption_by_resource["secrets"] == ("aescbc key1", "identity")
     assert summary.plain_secrets == 1
 
 

@@ -99,3 +99,11 @@ def test_undo_takes_the_files_away_and_starts_only_the_others(distro, empty, kin
         assert {step.name for step in on_workers} <= {"api.kubelet"}
         assert not any("limit_s" in step.act.values for step in on_workers), "a released kubelet keeps its pods"
     assert target.needs_restore_after(kind) == (len(empty) == len(FACTS) or kind is PlanKind.ABORT)
+
+
+def test_rollback_leaves_no_quorum_if_too_few_masters_keep_their_files(distro, empty):
+    rebuild = plan_rebuild(distro, empty)
+    rollback = rebuild.model_copy(update={"kind": PlanKind.ROLLBACK, "snapshot": None, "snapshot_path": ""})
+    assert rollback.leaves_no_quorum == (len(empty) > 1)
+    without_another = rollback.model_copy(update={"inventory": rollback.inventory.leave_out(["master-3"])})
+    assert without_another.leaves_no_quorum
