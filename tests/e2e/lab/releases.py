@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[3]
 STATE = "/var/lib/orchestrator"
 BACKUPS = "/run/etcd-backups"
 """Not on etcd's disk, where the archiver's limits would depend on this machine's free space."""
-_REMOVE_SCHEDULE = (
+REMOVE_SCHEDULE = (
     "systemctl disable --now orchestrator-backup-lab.timer orchestrator-wal-lab.timer; "
     f"rm -rf /etc/systemd/system/orchestrator-*-lab.* /etc/tmpfiles.d/orchestrator-* {BACKUPS}"
 )
@@ -97,7 +97,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="ops-", dir="/srv") as work:  # the files will contain this path
         record(lab, commit, ROOT / "tests/releases" / name, Path(work))
     for master in MASTERS:
-        lab.exec(master.name, ["sh", "-c", _REMOVE_SCHEDULE])
+        lab.exec(master.name, ["sh", "-c", REMOVE_SCHEDULE])
     lab.reset()
     lab.seed(lab.first_snapshot())
 

@@ -8,8 +8,11 @@ import pytest
 from harness.lab.hosts import MASTERS
 from harness.laptop import with_release
 from harness.snapshots import ETCDUTL
+from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from tests.e2e.lab import truth
-from tests.e2e.lab.releases import STATE
+from tests.e2e.lab.releases import BACKUPS, REMOVE_SCHEDULE, STATE
+
+RELEASE_0_12_0 = "e3e56d4f"
 
 
 def abandoned_run(scene, commit, words, *options):
@@ -47,10 +50,69 @@ def assert_resumed(scene, run):
     assert succeeds(scene, "report")["is_complete"]
 
 
-@pytest.mark.parametrize(("commit", "options"), [("9e0ddb8e", ()), ("3c7f977e", ("-v",))], ids=["oldest", "newest"])
+@pytest.mark.parametrize(
+    ("commit", "options"),
+    [("9e0ddb8e", ()), ("3c7f977e", ("-v",)), (RELEASE_0_12_0, ("-v",))],
+    ids=["0.2.0", "0.11.0", "0.12.0"],
+)
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
     assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
     scene.assert_restored()
+
+
+def test_interrupted_run_of_0_12_0_is_aborted(scene):
+    abandoned_run(scene, RELEASE_0_12_0, "keep.copy acting", "-v")
+    succeeds(scene, "abort", "--confirm", "lab")
+    scene.assert_as_before()
+
+
+def test_complete_run_of_0_12_0_is_rolled_back(scene):
+    restored = with_release(scene.laptop, RELEASE_0_12_0).run(*scene.restore)
+    assert restored.code == 0, restored
+    succeeds(scene, "rollback", "--confirm", "lab")
+    scene.assert_as_before()
+
+
+def test_saved_plan_of_0_12_0_is_applied(scene, tmp_path):
+    saved = tmp_path / "restore.plan"
+    planned = with_release(scene.laptop, RELEASE_0_12_0).run("plan", *scene.restore[1:-2], "-o", saved)
+    assert planned.code == 0, planned
+    applied = scene.other.run("apply", saved, "--confirm", "lab")
+    assert applied.code == 0, applied
+    scene.assert_restored()
+
+
+def test_schedule_of_0_12_0_is_read_and_renewed(scene):
+    older = with_release(scene.laptop, RELEASE_0_12_0)
+    schedule = ("backup", "schedule", "--folder", BACKUPS, "--confirm", "lab")
+    first = MASTERS[0].name
+    read_format = ["grep", "^# format:", f"{STATE}/backup-lab.sh"]
+    try:
+        installed = older.run(*schedule, "-i", scene.inventory)
+        assert installed.code == 0, installed
+        assert scene.lab.exec(first, read_format).strip() == "# format: 5"
+        for master in MASTERS:
+            if scene.lab.succeeds(master.name, read_format):
+                scene.lab.exec(master.name, ["systemctl", "start", "orchestrator-backup-lab"])
+        assert succeeds(scene, "backup", "status")["masters"][0]["name"].startswith("lab-")
+        backup = scene.lab.exec(first, ["sh", "-c", f"ls {BACKUPS}/*.db"]).split()[0]
+
+        succeeds(scene, *schedule)
+        assert scene.lab.exec(first, read_format).strip() == f"# format: {SCHEDULE_FORMAT}"
+        succeeds(scene, "backup", "status")
+        succeeds(scene, "snapshot", "verify", f"{first}:{backup}")
+        succeeds(scene, "backup", "schedule", "--remove", "--confirm", "lab")
+    finally:
+        for master in MASTERS:
+            scene.lab.exec(master.name, ["sh", "-c", REMOVE_SCHEDULE])
+
+
+def test_backup_of_this_build_is_read_by_0_12_0(scene, tmp_path):
+    store = tmp_path / "backups"
+    succeeds(scene, "backup", "--to", store)
+    options = ("-i", scene.inventory, "--snapshot", f"{store}/", "--override", "quorum-healthy")
+    planned = with_release(scene.laptop, RELEASE_0_12_0).run("plan", *options)
+    assert planned.code == 0, planned
 
 
 def test_run_of_a8fcae3c_is_resumed_unless_forged_and_rolled_back(scene):
