@@ -17,48 +17,78 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.core.times import parse_timestamp
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 _MAX_COPIES = 9
 """Each candidate is downloaded. This allows for the original and two attempts on each of three masters."""
+_RUN_TIME_CHARS = len("20261123t030000z")
+"""A run's id begins with the time at which it was planned."""
 
 
 def with_candidates(state: ClusterState, observations: Observations) -> ClusterState:
-    """Add none if the members' own data, or the dates of backups, settle what a restore would take."""
+    """Add the data to compare, unless the members' own data, or the dates of backups, settle what a restore would take.
+
+    `check` calls this first to learn which candidates to download, and then again with their readings.
+    """
     if state.open_run or not observations.membership.configured:
         return state
     ours = [source for source in state.sources if source.is_ours]
     ours.sort(key=lambda source: source.newness, reverse=True)
-    members = [source for source in ours if source.is_of_member]
-    # Members that serve, or that have diverged, are compared side by side, whatever their dates are.
-    if state.split_sides or (state.serving and not state.loss):
-        members = list(_side_members(state, observations))
-    members = [_with_origin(source, observations) for source in members]
+    members = _member_candidates(ours, state, observations)
     backups = _newest_backups(ours, members, observations)
     copies = [source for source in ours if source.kind is SourceKind.COPY]
-    later = _data_in_use(state, members, [*backups, *copies], observations)
-    abandoned = [copy for copy in copies if _is_abandoned(copy, later)]
-    abandoned += [copy for copy in copies if _is_old_copy_of(copy, members)]
-    if state.named and not state.named.written_s:  # as if a clock is ahead
-        abandoned += [copy for copy in copies if 0 < copy.written_s < state.now_s - LONGEST_OUTAGE_S]
-    if not state.loss:  # if the restored data was lost too, the copy from before that run is wanted again
-        abandoned += [copy for copy in copies if _was_replaced_by_run(copy, observations)]
-    sources = tuple(replace(source, is_ours=None) if source in abandoned else source for source in state.sources)
+
+    # A leftover stays among the sources, so that the operator hears of it, but no rule chooses it.
+    in_use = _data_in_use(state, members, [*backups, *copies], observations)
+    leftovers = [copy for copy in copies if _is_leftover(copy, members, in_use, state, observations)]
+    sources = tuple(replace(source, is_ours=None) if source in leftovers else source for source in state.sources)
     state = replace(state, sources=sources)
-    copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in abandoned]
+    copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in leftovers]
     if not _needs_comparison(state, copies):
         return state
-    # The original data is the oldest after several attempts, and must not be the one that the limit leaves unread.
-    unread = sorted(copies, key=lambda copy: (bool(copy.doubt), not copy.written_s, copy.restored_s))[_MAX_COPIES:]
+
+    unread = sorted(copies, key=_download_order)[_MAX_COPIES:]
     if unread:
         note = f"Too many to compare: {join_names([copy.address for copy in unread])}."
         state = replace(state, search_notes=(*state.search_notes, note))
-    found = [*members, *(copy for copy in copies if copy not in unread), *backups]
-    candidates = [_with_reading(source, state, observations) for source in found]
+    copies = [copy for copy in copies if copy not in unread]
+    candidates = [_with_reading(source, state, observations) for source in (*members, *copies, *backups)]
     if state.named:
         reading = observations.readings.get(state.named.address)
         named = replace(state.named, data_summary=reading if isinstance(reading, DataSummary) else None)
         return replace(state, named=named, candidates=(*candidates, named))
     return replace(state, candidates=tuple(candidates))
+
+
+def _member_candidates(ours: list[Source], state: ClusterState, observations: Observations) -> list[Source]:
+    # Members that serve, or that have diverged, are compared side by side, whatever their dates are.
+    if state.split_sides or (state.serving and not state.loss):
+        members = list(_side_members(state, observations))
+    else:
+        members = [source for source in ours if source.is_of_member]
+    return [_with_origin(member, observations) for member in members]
+
+
+def _is_leftover(
+    copy: Source, members: list[Source], in_use: list[Source], state: ClusterState, observations: Observations
+) -> bool:
+    """Return whether the cluster has left the copy behind on purpose, or so long ago that nobody can want it."""
+    if _is_abandoned(copy, in_use) or _is_old_copy_of(copy, members):
+        return True
+    # The typed snapshot may lack a date, as if a kubelet's clock is ahead. Then only a copy's own age can rule it out.
+    is_named_undated = state.named is not None and not state.named.written_s
+    if is_named_undated and 0 < copy.written_s < state.now_s - LONGEST_OUTAGE_S:
+        return True
+    # If the restored data was lost too, the copy from before that run is wanted again.
+    return not state.loss and _was_replaced_by_run(copy, observations)
+
+
+def _download_order(copy: Source) -> tuple[bool, bool, float]:
+    """Put trusted copies first, then those that etcd has run on, then the earliest restore.
+
+    After several attempts the original data is the oldest, and must not be the copy that the limit leaves unread.
+    """
+    return bool(copy.doubt), not copy.written_s, copy.restored_s
 
 
 def _needs_comparison(state: ClusterState, copies: list[Source]) -> bool:
@@ -78,20 +108,34 @@ def _needs_comparison(state: ClusterState, copies: list[Source]) -> bool:
 def _data_in_use(
     state: ClusterState, members: list[Source], others: list[Source], observations: Observations
 ) -> list[Source]:
-    """Return the data whose date shows that the cluster was still running then."""
-    # A doubtful file that is dated in the future would make every copy look abandoned.
-    found = [source for source in others if not source.doubt or source.written_s <= state.now_s]
+    """Return the data whose date shows that the cluster was still running then.
+
+    data                  its date counts, unless
+    a backup or a copy    it is doubtful and dated in the future, or is not of the typed snapshot's cluster
+    the members'          they have lost the data, keep crashing, or run another cluster than the typed snapshot's
+    the typed snapshot    it was taken of the emptied cluster
+    """
     facts = observations.snapshot_facts
     live_uids = {side.view.kube_system_uid for side in observations.membership.sides}
+    # A doubtful file that is dated in the future would make every copy look abandoned.
+    found = [source for source in others if not source.doubt or source.written_s <= state.now_s]
+
     # A cluster that was emptied or reinstalled since the typed snapshot says nothing about that snapshot's.
-    possible = {None, "", facts.kube_system_uid} if facts and facts.kube_system_uid else None
-    found = [source for source in found if not possible or _recorded_uid(source, observations) in possible]
+    runs_other_cluster = False
+    if facts and facts.kube_system_uid:
+        possible_uids = {None, "", facts.kube_system_uid}
+        found = [source for source in found if _recorded_uid(source, observations) in possible_uids]
+        runs_other_cluster = not live_uids <= possible_uids
+
     # An etcd that exits at every start keeps touching its files, however old their contents are.
     is_crashing = _has_unexplained_member(state) and not state.serving
-    if not (state.loss or is_crashing or (possible and live_uids - possible)):
+    if not (state.loss or is_crashing or runs_other_cluster):
         found += members
-    if state.named and facts and not (state.loss and facts.kube_system_uid in live_uids):  # not of the emptied cluster
-        found.append(state.named)
+
+    if state.named and facts:
+        is_of_emptied_cluster = state.loss is not None and facts.kube_system_uid in live_uids
+        if not is_of_emptied_cluster:
+            found.append(state.named)
     return found
 
 
@@ -173,53 +217,78 @@ def _newest_backups(newest_first: list[Source], members: list[Source], observati
 
     If that backup is in doubt, also keep the newest trusted one.
     """
-    recent = (member.restored_s for member in members if member.written_s - member.restored_s < NEW_CLUSTER_S)
-    restored_s = max(recent, default=0)
+    # A recent restore divides the backups of one cluster into two histories: those before it, and those after it.
+    restored_s = 0.0
+    for member in members:
+        if member.written_s - member.restored_s < NEW_CLUSTER_S:
+            restored_s = max(restored_s, member.restored_s)
     newest: dict[tuple[str, bool], Source] = {}
     trusted: dict[tuple[str, bool], Source] = {}
     for source in newest_first:
         if source.kind is SourceKind.BACKUP:
-            history = (_recorded_uid(source, observations), source.written_s > restored_s)
+            is_after_restore = source.written_s > restored_s
+            history = (_recorded_uid(source, observations), is_after_restore)
             newest.setdefault(history, source)
             if not source.doubt:
                 trusted.setdefault(history, source)
-    kept = {source.address for source in (*newest.values(), *trusted.values())} - {observations.snapshot}
+    kept = {source.address for source in (*newest.values(), *trusted.values())}
+    kept.discard(observations.snapshot)  # it is a candidate of its own
     return [source for source in newest_first if source.address in kept]
 
 
 def _from_wal(source: Source, copy: DataCopy, state: ClusterState, observations: Observations) -> Source:
-    """Use the WAL of a damaged copy, if it begins with the cluster or may continue a backup. The replay checks that."""
+    """Let the WAL of a copy stand in for its damaged database. The replay checks exactly what the dates only suggest.
+
+    the WAL                    the copy is restored from
+    may continue a backup      the newest such backup, and the WAL
+    begins with the cluster    the WAL alone
+    neither, or there is none  nothing: it is damaged
+    """
+    wal = replace(source, written_s=copy.wal_written_s, wal_until_s=copy.wal_written_s, way_back=None)
+    if not copy.wal_written_s:
+        return replace(wal, flaw=Flaw.DAMAGED)
+    for backup, facts in _wal_bases(state, observations):
+        was_copy_in_use = copy.restored_s <= backup.written_s <= copy.wal_written_s
+        has_gap = facts is not None and (facts.consistent_index or 0) + 1 < copy.wal_first_index
+        if was_copy_in_use and not has_gap:
+            return replace(wal, wal_base=backup.address)
+    # After a restore, the WAL begins at 0 too, but lacks the snapshot's objects.
+    if copy.wal_first_index == 0 and not copy.restored_s:
+        return wal
+    return replace(wal, wal_until_s=0, flaw=Flaw.DAMAGED)
+
+
+def _wal_bases(state: ClusterState, observations: Observations) -> list[tuple[Source, SnapshotFacts | None]]:
+    """Return the trusted backups and the typed snapshot, newest first, each with its facts if those are recorded."""
     bases = []
     for backup in state.sources:
         stored = observations.backups.get(backup.address)
         if stored and backup.is_ours and not backup.doubt:
-            bases.append((backup, stored.metadata.snapshot if isinstance(stored.metadata, BackupMetadata) else None))
+            facts = stored.metadata.snapshot if isinstance(stored.metadata, BackupMetadata) else None
+            bases.append((backup, facts))
     if state.named:
         bases.append((state.named, observations.snapshot_facts))
-    wal = replace(source, written_s=copy.wal_written_s, wal_until_s=copy.wal_written_s, way_back=None)
-    for backup, facts in sorted(bases, key=lambda base: base[0].written_s, reverse=True):
-        has_gap = facts is not None and (facts.consistent_index or 0) + 1 < copy.wal_first_index
-        # A WAL can continue only a backup that was taken while this copy was in use.
-        if copy.restored_s <= backup.written_s <= copy.wal_written_s and copy.wal_written_s and not has_gap:
-            return replace(wal, wal_base=backup.address)
-    is_whole = copy.wal_first_index == 0 and not copy.restored_s
-    return wal if copy.wal_written_s and is_whole else replace(wal, wal_until_s=0, flaw=Flaw.DAMAGED)
+    return sorted(bases, key=lambda base: base[0].written_s, reverse=True)
 
 
 def _was_replaced_by_run(copy: Source, observations: Observations) -> bool:
-    """Return whether the members serve what a later run has restored. The operator has confirmed that loss."""
+    """Return whether the members serve what a later run has restored. The operator has confirmed that loss.
+
+    Either the run's record shows that, or the markers that it has left on a master. A healthy cluster has only the
+    markers, because its records are not read.
+    """
     in_effect = (past.plan for past in observations.runs if past.plan.restores_snapshot and not past.undone_by)
     planned_s = max((parse_timestamp(plan.made_at_utc) or 0 for plan in in_effect), default=0)
     for facts in observations.membership.serving.values():
-        runs_s = [parse_timestamp(run[: len("20261123t030000z")]) or 0 for run in facts.markers.attempts]
-        restored_s = observations.earlier.get(facts.host, EarlierData()).created_s
+        replaced_s = observations.earlier.get(facts.host, EarlierData()).created_s
         # An agent sets the old directory aside under a name of its own, and etcd writes there until the run stops it.
-        if 0 < copy.created_s <= planned_s <= restored_s and copy.written_s <= restored_s:
+        is_planned_between = 0 < copy.created_s <= planned_s <= replaced_s
+        if is_planned_between and copy.written_s <= replaced_s:
             return True
-        # The member serves a run's raised revision, and that run began between the copy's end and the new directory.
-        if 0 < facts.markers.bumped_to <= facts.member.revision and any(
-            copy.written_s <= run_s <= restored_s for run_s in runs_s
-        ):
+        serves_raised_revision = 0 < facts.markers.bumped_to <= facts.member.revision
+        run_times_s = [parse_timestamp(run[:_RUN_TIME_CHARS]) or 0 for run in facts.markers.attempts]
+        has_run_between = any(copy.written_s <= run_s <= replaced_s for run_s in run_times_s)
+        if serves_raised_revision and has_run_between:
             return True
     return False
 

@@ -56,13 +56,16 @@ class DataSummary:
         A write that the other data has since overwritten may be listed too: only the live objects are compared.
         """
         fork = self._last_shared_revision(other)
-        keys = []
+        written = []
         for key, version in self.versions.items():
             revision, _, content = _VERSION.unpack(version)
-            if revision > fork and not other.versions.get(key, b"").endswith(content):
-                keys.append(key)
+            has_same_content = other.versions.get(key, b"").endswith(content)
+            if revision > fork and not has_same_content:
+                written.append(key)
+        # An object that is unchanged there since the fork was here too, so this data has deleted it.
         absent = other.versions.keys() - self.versions.keys()
-        return keys + sorted(f"{key} (deleted)" for key in absent if _VERSION.unpack(other.versions[key])[0] <= fork)
+        deleted = [key for key in absent if _revision_of(other.versions[key]) <= fork]
+        return written + sorted(f"{key} (deleted)" for key in deleted)
 
     def leads_to(self, other: DataSummary, *, by_deletion: bool) -> bool:
         """Return whether the other data looks like a later state of this history, which has seen all of its writes.
@@ -71,22 +74,29 @@ class DataSummary:
         ``by_deletion``, an object that the other data lacks counts as deleted there.
         """
         rise = other.facts.revision - self.facts.revision
-        if not (self.date_s and 0 < rise < (other.date_s - self.date_s) * _MAX_REVISIONS_PER_S):
+        plausible_rise = (other.date_s - self.date_s) * _MAX_REVISIONS_PER_S
+        if not (self.date_s and 0 < rise < plausible_rise):
             return False
-        fork = self._last_shared_revision(other)
-        if not (fork and (by_deletion or self.versions.keys() <= other.versions.keys())):
+        lacks_objects = not self.versions.keys() <= other.versions.keys()
+        if lacks_objects and not by_deletion:
+            return False
+        return self.differs_only_by_later_writes(other)
+
+    def differs_only_by_later_writes(self, other: DataSummary) -> bool:
+        """Return whether both share a write, and each object that differs there was written after this data's end."""
+        if not self._last_shared_revision(other):
             return False
         differing = (version for key, version in other.versions.items() if self.versions.get(key) != version)
-        return all(_VERSION.unpack(version)[0] > self.facts.revision for version in differing)
+        return all(_revision_of(version) > self.facts.revision for version in differing)
 
     def _last_shared_revision(self, other: DataSummary) -> int:
         shared = (version for key, version in self.versions.items() if other.versions.get(key) == version)
-        return max((_VERSION.unpack(version)[0] for version in shared), default=0)
+        return max((_revision_of(version) for version in shared), default=0)
 
     def possible_deletions(self, other: DataSummary) -> list[str]:
         """Return what this data may have deleted. A snapshot's last writes look like the first after its restore."""
         absent = sorted(other.versions.keys() - self.versions.keys())
-        earlier = (key for key in absent if _VERSION.unpack(other.versions[key])[0] < self.facts.revision)
+        earlier = (key for key in absent if _revision_of(other.versions[key]) < self.facts.revision)
         return [f"{key} (deleted, or never created)" for key in earlier]
 
     @property
@@ -125,6 +135,11 @@ class DataSummaryReader:
     def result(self, facts: SnapshotFacts) -> DataSummary:
         facts = facts.model_copy(update=self._contents.result().cluster_facts)
         return DataSummary(facts, len(self._versions), self._digest, self._versions, self._kube_system_created_s)
+
+
+def _revision_of(version: bytes) -> int:
+    revision: int = _VERSION.unpack(version)[0]
+    return revision
 
 
 def _created_s(value: bytes) -> float:

@@ -44,16 +44,23 @@ def warn_of_unused(copies: Sequence[str]) -> Iterator[Finding]:
 
 
 def unused_copies(state: ClusterState, salvaged_from: str = "") -> Iterator[str]:
-    """Go by the times of the copies, because a plan does not wait for downloads."""
+    """Yield the copies that may have writes which the planned restore lacks.
+
+    This goes by the times of the copies, because a plan does not wait for downloads.
+    """
     if state.named is None:
         return
+    # A candidate replaces the source with the same address, because it knows more about its origin.
     sources = {source.address: source for source in (*state.sources, *state.candidates)}.values()
-    origin = next((source for source in sources if is_within(f"{source.address}/snap/db", salvaged_from)), None)
-    for copy in sources:
-        if copy.kind is not SourceKind.COPY or not ((copy.is_ours or copy.is_stranded) and copy.written_s):
+    salvaged = next((source for source in sources if is_within(f"{source.address}/snap/db", salvaged_from)), None)
+    copies = [source for source in sources if source.kind is SourceKind.COPY]
+    for copy in copies:
+        may_be_ours = copy.is_ours or copy.is_stranded
+        if not (may_be_ours and copy.written_s):
             continue
-        if origin:
-            if copy.written_s > origin.written_s + _STOPPING_S or not copy.is_of_same_restore(origin):
+        if salvaged:
+            has_run_longer = copy.written_s > salvaged.written_s + _STOPPING_S
+            if has_run_longer or not copy.is_of_same_restore(salvaged):
                 yield copy.address
         elif may_have_more(copy.address, copy.written_s, state.named.written_s, state.now_s):
             yield copy.address

@@ -90,18 +90,31 @@ def _favourite(state: ClusterState, usable: Sequence[Source]) -> Source | None:
 
 
 def _adds_to_named(source: Source, named: Source) -> bool:
-    """Return whether the source may have writes that the operator's snapshot lacks."""
+    """Return whether the source may have writes that the operator's snapshot lacks.
+
+    the source is                                        it adds something
+    no copy, and a WAL continues the snapshot            never: `--at end` replays the members' WALs
+    an unread directory, beside a snapshot that is read  always: the snapshot may lack a date, or be of another history
+    not compared, or only without its WAL                if it has own writes, or is at least as new
+    a backup                                             if it has own writes, and is at least as new
+    a directory                                          if it has own writes
+    """
     if source is named:
         return False
-    if source.kind is not SourceKind.COPY and named.wal_until_s:  # `--at end` replays the members' WALs
+    if source.kind is not SourceKind.COPY and named.wal_until_s:
         return False
     missing = source.writes_missing_from(named)
-    if missing is None and named.data_summary and source.kind is not SourceKind.BACKUP:
-        return True  # the snapshot may have no date, or be of another history
-    if missing is None or source.may_hold_more or source.wal_until_s:  # only the date covers what was not read
-        return bool(missing) or source.reach_s >= named.reach_s > 0
+    is_backup = source.kind is SourceKind.BACKUP
+    if missing is None and named.data_summary and not is_backup:
+        return True
+    is_as_new = source.reach_s >= named.reach_s
+    has_unread_part = missing is None or source.may_hold_more or source.wal_until_s
+    if has_unread_part:
+        return bool(missing) or (is_as_new and named.reach_s > 0)
     # Any older backup has objects that were changed since, and the operator has already chosen among the backups.
-    return bool(missing) and (source.kind is not SourceKind.BACKUP or source.reach_s >= named.reach_s)
+    if is_backup and not is_as_new:
+        return False
+    return bool(missing)
 
 
 def _may_have_more(source: Source, favourite: Source, state: ClusterState) -> bool:

@@ -77,7 +77,16 @@ def copy_sources(observations: Observations) -> Iterator[Source]:
 
 
 def _is_our_copy(copy: DataCopy, observations: Observations) -> Answer:
-    """Another CA or address proves nothing, so data that may be newer counts unless its UID differs."""
+    """Another CA or address proves nothing, so data that may be newer counts unless its UID differs.
+
+    the copy                                           result
+    was set aside by a run                             not confirmed
+    has the master's CA or peer URL                    ours
+    cannot be compared with any backup or snapshot     what the host has found
+    has a UID of kube-system, and so has each backup   ours if a backup has the same
+    lacks that, but may be newer than the backups      ours
+    lacks that, and is older                           what the host has found
+    """
     if ".kr-" in copy.directory:  # the operator has confirmed a run that replaced it
         return None
     wanted = _wanted_clusters(observations)
@@ -100,19 +109,27 @@ def _wanted_clusters(observations: Observations) -> dict[str | None, float]:
 
 
 def data_on_bare_master(host: str, observations: Observations) -> list[str] | None:
-    """Return the directories that a rebuild must not pass over, or None if the master was not searched."""
+    """Return the directories that a rebuild must not pass over, or None if the master was not searched.
+
+    the directory is                  it counts
+    in one of etcd's usual places     unless it is known to be far older than the backup
+    elsewhere, and is this cluster's  only if it is newer than the backup
+    """
     stray = observations.stray_data.get(host)
     if stray is None:
         return None
-    taken_s = max(_wanted_clusters(observations).values(), default=0)
-    kept = dict.fromkeys(stray, True)
+    wanted = _wanted_clusters(observations)
+    taken_s = max(wanted.values(), default=0)
+    counts = dict.fromkeys(stray, True)
     for copy in observations.earlier.get(host, EarlierData()).copies:
-        if copy.directory in kept:  # it may be where the settings had it
-            kept[copy.directory] = not 0 < copy.last_written_s < taken_s - LONGEST_OUTAGE_S
-        elif _wanted_clusters(observations) and _is_our_copy(copy, observations):
-            is_in_doubt = may_have_more(copy.directory, copy.last_written_s, taken_s, observations.now_s)
-            kept[copy.directory] = is_in_doubt and copy.last_written_s > taken_s
-    return [directory for directory, is_kept in kept.items() if is_kept]
+        written_s = copy.last_written_s
+        if copy.directory in counts:  # it may be where the settings had it
+            is_far_older = 0 < written_s < taken_s - LONGEST_OUTAGE_S
+            counts[copy.directory] = not is_far_older
+        elif wanted and _is_our_copy(copy, observations):
+            is_recent = may_have_more(copy.directory, written_s, taken_s, observations.now_s)
+            counts[copy.directory] = is_recent and written_s > taken_s
+    return [directory for directory in counts if counts[directory]]
 
 
 def search_notes(observations: Observations) -> Iterator[str]:
@@ -174,15 +191,22 @@ def _may_be_of_emptied_cluster(observations: Observations, backup: StoredBackup)
 def named_source(observations: Observations, members: Sequence[Member]) -> Source | None:
     if not observations.snapshot:
         return None
-    is_archived = any(facts.wal_archivers.strip() for facts in observations.masters.values())
-    facts = observations.snapshot_facts
-    taken_s = observations.snapshot_s
-    until_s = _wal_until(observations, members, facts, taken_s or math.inf, is_archived=False) or (
-        observations.now_s if is_archived else 0
+    source = Source(
+        SourceKind.BACKUP, observations.snapshot, None, observations.snapshot_s, _named_wal_until(observations, members)
     )
-    has_quorum = any(member.serves for member in members)
-    source = Source(SourceKind.BACKUP, observations.snapshot, None, taken_s, 0 if has_quorum else until_s)
     return _stop_before_upgrade(source, observations.snapshot_versions, observations, members)
+
+
+def _named_wal_until(observations: Observations, members: Sequence[Member]) -> float:
+    """Return how far a WAL may continue the typed snapshot; 0 if none does."""
+    if any(member.serves for member in members):
+        return 0
+    taken_s = observations.snapshot_s or math.inf  # no WAL is known to begin after a snapshot without a date
+    if until_s := _wal_until(observations, members, observations.snapshot_facts, taken_s, is_archived=False):
+        return until_s
+    # The members' own WALs do not reach back to it, but an archive may. Only the replay reads that.
+    has_archive = any(facts.wal_archivers.strip() for facts in observations.masters.values())
+    return observations.now_s if has_archive else 0
 
 
 def is_our_backup(observations: Observations, backup: StoredBackup) -> Answer:

@@ -332,6 +332,10 @@ class Source:
         return self.address.partition(":")[0]
 
     @property
+    def directory(self) -> str:
+        return self.address.partition(":")[2]
+
+    @property
     def has_only_wal(self) -> bool:
         return self.kind is SourceKind.WAL or (self.kind is SourceKind.COPY and self.wal_until_s > 0)
 
@@ -340,31 +344,50 @@ class Source:
         return self.data_summary is not None or self.has_only_wal
 
     def writes_missing_from(self, other: Source) -> list[str] | None:
-        """Return None unless both were read."""
-        if not (self.data_summary and self.data_summary.versions and other.data_summary):
+        """Return the objects whose last write or deletion the other data may lack, or None unless both were read.
+
+        The objects alone cannot tell a write that a restore has dropped from one that was overwritten since. So the
+        origin of the directories decides how to read a difference:
+
+            this data                                              result
+            a copy that the other data continues, with no restore  nothing
+            a copy from before the other's restore                 its writes; without any, what it may have deleted
+            anything else                                          its writes
+        """
+        own = self.data_summary
+        theirs = other.data_summary
+        if not (own and own.versions and theirs):
             return None
-        # etcd itself wrote here until recently, so a restore has replaced this directory. A snapshot cannot show that.
-        was_replaced = 0 < self.created_s < self.written_s - _ONE_RESTORE_S and other.date_s < self.written_s + _WEEK_S
-        is_restore_between = self.restored_s or other.created_s > self.created_s or was_replaced
-        may_be_ancestor = self.kind is SourceKind.COPY and not is_restore_between
+        if self.kind is not SourceKind.COPY:
+            return own.writes_missing_from(theirs)
         # People copy the data before a restore. Only after an upgrade is a missing object more likely to be deleted.
         by_deletion = is_upgrade_copy(self.address)
-        if may_be_ancestor and self.data_summary.leads_to(other.data_summary, by_deletion=by_deletion):
+        if not self._may_have_restore_before(other) and own.leads_to(theirs, by_deletion=by_deletion):
             return []
-        missing = self.data_summary.writes_missing_from(other.data_summary)
+        missing = own.writes_missing_from(theirs)
         may_precede = not self.restored_s or self.restored_s < other.restored_s
-        if may_precede and self.kind is SourceKind.COPY:
-            return missing or self.data_summary.possible_deletions(other.data_summary)
+        if may_precede and not missing:
+            return own.possible_deletions(theirs)
         return missing
+
+    def _may_have_restore_before(self, other: Source) -> bool:
+        """Return whether a restore may lie between this copy and the other data."""
+        if self.restored_s or other.created_s > self.created_s:
+            return True
+        # etcd itself wrote here until recently, so a restore has replaced this directory. A snapshot cannot show that.
+        has_served = 0 < self.created_s < self.written_s - _ONE_RESTORE_S
+        return has_served and other.date_s < self.written_s + _WEEK_S
 
     def is_of_same_restore(self, other: Source) -> bool:
         """Return whether one restore, or none, has created both directories."""
         if self.host == other.host:
             return (self.restored_s, self.created_s) == (other.restored_s, other.created_s)
-        is_untraced = not (self.restored_s or other.restored_s)  # etcd purges the trace of a restore within hours
+        # etcd purges the trace of a restore within hours, and members that have joined one by one differ in age too.
+        # Then only the path is left: an operator moves the data of one history to the same place on each master.
+        is_untraced = not (self.restored_s or other.restored_s)
         first_s, second_s = sorted((self.created_s, other.created_s))
         if is_untraced and 0 < first_s < second_s:
-            return self.address.partition(":")[2] == other.address.partition(":")[2]
+            return self.directory == other.directory
         return abs(self.restored_s - other.restored_s) <= _ONE_RESTORE_S
 
     @property

@@ -272,18 +272,21 @@ def _own_writes(source: Source, compared: Sequence[Source]) -> str | None:
     if source.has_only_wal:
         return f"has a damaged database, but a WAL with the writes until {format_utc(source.wal_until_s)}"
     answers = [source.writes_missing_from(other) for other in compared if other is not source]
-    known = [set(keys) for keys in answers if keys is not None]
-    if not known:
+    # For each other candidate that was read, the changes that it lacks.
+    lacking = [set(keys) for keys in answers if keys is not None]
+    if not lacking:
         return None
-    # A restarted control plane writes to kube-system by itself.
-    keys = sorted(set.union(*known), key=lambda key: ("/kube-system/" in key, key))
-    unique = set.intersection(*known)
-    own = [key for key in keys if key in unique]
-    if own:
-        return f"alone has {pluralize(len(own), 'change')}: {join_names(own)}"
-    if all(known):
-        return f"has {pluralize(len(keys), 'change')} that some of the others lack: {join_names(keys)}"
-    return "has no changes of its own"
+    if lacked_by_all := _telling_first(set.intersection(*lacking)):
+        return f"alone has {pluralize(len(lacked_by_all), 'change')}: {join_names(lacked_by_all)}"
+    if not all(lacking):  # another candidate has all its changes
+        return "has no changes of its own"
+    lacked_by_some = _telling_first(set.union(*lacking))
+    return f"has {pluralize(len(lacked_by_some), 'change')} that some of the others lack: {join_names(lacked_by_some)}"
+
+
+def _telling_first(keys: set[str]) -> list[str]:
+    """Put kube-system last: a restarted control plane writes there by itself."""
+    return sorted(keys, key=lambda key: ("/kube-system/" in key, key))
 
 
 def instruction(state: ClusterState, verdict: Verdict) -> str:

@@ -99,8 +99,9 @@ def earlier_data_query(
     values["cluster_ca"] = facts.api.client_ca
     values["lists_all"] = "yes" if lists_all else ""
     values["seconds"] = str(_BRIEF_SEARCH_S if is_brief else _SEARCH_S)
-    # Without a quorum, a share that is slow to wake up may have the data to restore.
-    values["answer_s"] = "1" if is_brief else "3" if facts.member.has_quorum or served_uid else str(_SEARCH_S)
+    values["answer_s"] = str(
+        _share_timeout_s(is_brief=is_brief, has_quorum=facts.member.has_quorum or bool(served_uid))
+    )
     values["owners_s"] = "0" if is_brief else str(_SEARCH_S)
     if live and facts.member.has_quorum:
         values["uid"] = live.kube_system_uid or ""
@@ -109,6 +110,15 @@ def earlier_data_query(
     elif served_uid:  # a copy of that cluster's data does not show that it has replaced another
         values |= {"uid": served_uid, "lists_all": "yes"}
     return Script(file="observe/earlier_data.sh", values=values, timeout_s=timeouts.QUERY_S)
+
+
+def _share_timeout_s(*, is_brief: bool, has_quorum: bool) -> int:
+    """Return how long a network share may take to respond."""
+    if is_brief:
+        return 1
+    if has_quorum:
+        return 3
+    return _SEARCH_S  # a share that is slow to wake up may have the data to restore
 
 
 def read_earlier_data(facts: Mapping[str, str]) -> EarlierData:
