@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.lineage import has_other_cluster_id, predates_data
+from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observed import Observations
 from orchestrator.core.diagnosis.state import Cause, DataLoss, Flaw, Source, SourceKind
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
@@ -69,7 +70,16 @@ def _loss_on_some(serving: Mapping[str, HostFacts], emptied: Sequence[str]) -> t
 def find_data_loss(
     serving: Mapping[str, HostFacts], observations: Observations, sources: Sequence[Source]
 ) -> tuple[DataLoss, list[Source]] | None:
-    """Return the loss, if there is one, and the sources from before it."""
+    """Return the loss, if there is one, and the sources from before it. The first row that applies decides.
+
+    trace                                                  loss                          sources
+    several members lack the others' kube-system           they have started empty       the other members
+    etcd's history has a revision that deleted most keys   a deletion at that revision   backups
+    a new member, and etcd's disk is not mounted           an empty start                none: mount the disk
+    copies or backups from before the member's start       an empty start                those
+    earlier data from after it, or a late kube-system      a deletion, long compacted    backups
+    no kube-system, although a run has restored one        an empty start                none
+    """
     if emptied := find_emptied_members(serving):
         return _loss_on_some(serving, emptied)
     traces = {}
@@ -80,50 +90,66 @@ def find_data_loss(
     if not traces:
         return None
     facts = serving[next(iter(traces))]
+    assert facts.member.live is not None
+    for drop in traces.values():
+        if drop.deleted_at:
+            keys = pluralize(drop.keys_before, "key")
+            backups = _backups_before(observations, sources, facts.member.live, drop.deleted_at)
+            at, backups = _before_deletion(serving, observations, backups, drop.deleted_at)
+            return _deletion(f"nearly all of etcd's {keys} were deleted at revision {drop.deleted_at}", at), backups
+    return _loss_in_young_cluster(facts, traces, observations, sources)
+
+
+def _loss_in_young_cluster(
+    facts: HostFacts, traces: Mapping[str, EarlierData], observations: Observations, sources: Sequence[Source]
+) -> tuple[DataLoss, list[Source]] | None:
+    """Tell an empty start from a deletion and from a new installation, by what precedes the members' first start."""
     live = facts.member.live
     assert live is not None
-    drop = next((earlier for earlier in traces.values() if earlier.deleted_at), None)
-    if drop:
-        what = f"nearly all of etcd's {pluralize(drop.keys_before, 'key')} were deleted at revision {drop.deleted_at}"
-        at, backups = _before_deletion(
-            serving, observations, _backups_before(observations, sources, live, drop.deleted_at), drop.deleted_at
-        )
-        return _deletion(what, at), backups
-
     started_s = min((earlier.created_s for earlier in traces.values() if earlier.created_s), default=0)
+    is_new_member = observations.now_s - started_s < NEW_CLUSTER_S
     born_s = live.kube_system_created_s or started_s
     age = f"the cluster is only {format_duration(observations.now_s - born_s)} old" if born_s else "the cluster is new"
-    is_new_member = observations.now_s - started_s < NEW_CLUSTER_S
-    host = next((host for host, earlier in traces.items() if earlier.unmounted), None)
-    if is_new_member and host:
-        what = f"{age}, because etcd has started empty while the disk {traces[host].unmounted} was not mounted"
-        remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
-        return DataLoss(warn(Check.CLUSTER_REPLACED, host, what, remedy), repair=Cause(what, remedy, ("lsblk -f",))), []
+
+    for host, earlier in traces.items():
+        if is_new_member and earlier.unmounted:
+            what = f"{age}, because etcd has started empty while the disk {earlier.unmounted} was not mounted"
+            remedy = f"on {host}, stop etcd and the API server, mount the disk, and start them again"
+            finding = warn(Check.CLUSTER_REPLACED, host, what, remedy)
+            return DataLoss(finding, repair=Cause(what, remedy, ("lsblk -f",))), []
 
     backups = _backups_before(observations, sources, live)
-    is_late = (live.kube_system_revision or live.revision) > _LATE_REVISION
-    is_late = is_late and 0 < started_s < (live.kube_system_created_s or observations.now_s) - _LATE_S
-    # A member that has rejoined is new too. If it has served the earlier data, an old copy shows no empty start.
-    taken_s = [backup.written_s for backup in backups]
+    backup_times_s = [backup.written_s for backup in backups]
     if _named_precedes(observations, live):
-        taken_s.append(observations.snapshot_s)
-    has_served_earlier_data = is_late or any(time_s >= started_s for time_s in taken_s)
+        backup_times_s.append(observations.snapshot_s)
+    is_late = _is_kube_system_late(live, started_s, observations.now_s)
+
+    copies = []
     # Without a UID, a plain copy of the live data looks like earlier data.
-    has_started_empty = is_new_member and (bool(live.kube_system_uid) or live.revision < _EARLY_REVISION)
-    copies = _earlier_copies(observations, sources, born_s) if has_started_empty else []
+    if is_new_member and (live.kube_system_uid or live.revision < _EARLY_REVISION):
+        copies = _earlier_copies(observations, sources, born_s)
+    # A member that has rejoined is new too. If it has served the earlier data, an old copy shows no empty start.
+    has_served_earlier_data = is_late or any(time_s >= started_s for time_s in backup_times_s)
     if has_served_earlier_data:
         copies = [copy for copy in copies if copy.written_s > started_s - NEW_CLUSTER_S]
-    follows_backups = taken_s and max(taken_s) < started_s
-    if copies or follows_backups:
+    has_started_after_backups = bool(backup_times_s) and max(backup_times_s) < started_s
+    if copies or has_started_after_backups:
         return _empty_start(f"{age}, because etcd has started empty"), [*copies, *backups]
 
-    if taken_s or (is_late and facts.api.is_installed):
+    if backup_times_s or (is_late and facts.api.is_installed):
         state = "is missing" if live.lacks_kube_system else f"was recreated at revision {live.kube_system_revision}"
         return _deletion(f"etcd's keys were deleted: the namespace kube-system {state}", _BEFORE_DELETION), backups
     # etcd replays its WAL onto an empty database if `snap` is lost. A running API server does not recreate namespaces.
     if live.lacks_kube_system and facts.api.is_installed and _has_lost_restored_data(observations, live):
         return _empty_start("etcd has started empty since the last restore, and lacks the namespace kube-system"), []
     return None
+
+
+def _is_kube_system_late(live: LiveMember, started_s: float, now_s: float) -> bool:
+    """Return whether etcd had run for too long, in revisions and in time, for an installation to create kube-system."""
+    revision = live.kube_system_revision or live.revision
+    created_s = live.kube_system_created_s or now_s
+    return revision > _LATE_REVISION and 0 < started_s < created_s - _LATE_S
 
 
 def _has_lost_restored_data(observations: Observations, live: LiveMember) -> bool:

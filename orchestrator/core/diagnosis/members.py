@@ -89,12 +89,26 @@ def _unseen(member: Member, observations: Observations, membership: Membership, 
 
 
 def _examined(member: Member, observations: Observations, membership: Membership, links: Links) -> Member:
+    """Add what the member's own host reports. The first row that applies decides about its data and its fault.
+
+    the member                                 its data
+    has no readable settings                   absent on an empty machine, otherwise unknown
+    has another master's settings              unknown: its responses may be that master's
+    is held by a cancelled `join`              must be replaced
+    serves its API server, but not our query   unknown
+    is not part of this cluster                foreign
+    runs                                       see `_while_running`
+    has never started, for a repairable cause  unknown: it has lost nothing
+    is down                                    see `_while_down`
+    """
     facts = observations.facts[member.host]
+    # Without its settings, we cannot query a member. But its peers may still reach it.
+    is_only_heard = not facts.member.config and bool(links.is_heard(member.host))
     member = replace(
         member,
         reachable=True,
         configured=facts.member.config is not None,
-        running=is_running(observations, member.host) or bool(not facts.member.config and links.is_heard(member.host)),
+        running=is_running(observations, member.host) or is_only_heard,
         cluster_id=facts.member.cluster_id,
         serves=member.host in membership.serving,
         reaches_peers=links.reaches_peers(member.host),
@@ -118,20 +132,25 @@ def _examined(member: Member, observations: Observations, membership: Membership
         fault = Cause(f"etcd still serves its API server, but not our queries: {reason}", outlook=Outlook.UNKNOWN)
         return replace(member, running=True, serves=None, fault=fault)
     if reason := _why_foreign(member, facts, membership):
-        data = Data.FOREIGN
         fault = _other_installation(facts, membership) or Cause(reason, outlook=Outlook.REJECTED)
-    elif member.running:
+        return replace(member, data=Data.FOREIGN, fault=fault)
+    if member.running:
         data, running_fault = _while_running(member, observations, membership)
-        if link_fault := links.fault_of(member.host):
-            link_fault = _outdated_peer_url(member, observations, membership) or link_fault
-        elif member.host in membership.on_loopback and not membership.split_sides():
-            link_fault = _outdated_peer_url(member, observations, membership)
-        return replace(member, data=data, fault=running_fault or link_fault)
-    elif not membership.serving and (obstacle := _obstacle_to_first_start(member, observations)):
+        return replace(member, data=data, fault=running_fault or _link_fault(member, observations, membership, links))
+    if not membership.serving and (obstacle := _obstacle_to_first_start(member, observations)):
         return replace(member, fault=obstacle)
-    else:
-        data, fault = _while_down(facts, observations)
+    data, fault = _while_down(facts, observations)
     return replace(member, data=data, fault=fault)
+
+
+def _link_fault(member: Member, observations: Observations, membership: Membership, links: Links) -> Cause | None:
+    if broken_link := links.fault_of(member.host):
+        # Peers that call an old address look as if a firewall had stopped them.
+        return _outdated_peer_url(member, observations, membership) or broken_link
+    # A member that serves alone at the default URL of `snapshot restore` has no link that could look broken.
+    if member.host in membership.on_loopback and not membership.split_sides():
+        return _outdated_peer_url(member, observations, membership)
+    return None
 
 
 def _copied_settings(facts: HostFacts, observations: Observations) -> Cause:
