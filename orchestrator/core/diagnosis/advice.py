@@ -144,20 +144,38 @@ def _follow_up(verdict: Verdict) -> NextStep | None:
 
 
 def _choices(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
+    """Yield each command that depends on the operator, after its condition."""
     for offer in other_restores(state, verdict):
-        condition = _AFTER_BLOCKERS if offer.blockers else ""
-        yield f"{_to_keep(offer.source, state)}{condition}", _restore(offer)
-    if stale := (verdict.if_lost or verdict).stale:
-        trial = suggest_variant("check", snapshot=stale.source.address)  # it shows what blocks the restore
-        is_blocked = stale.source.kind is SourceKind.BACKUP and (stale.blockers or stale.with_secrets)
-        condition = _IF_TRUSTED if stale.source.doubt else "if there is nothing newer"
-        if stale.blockers and not is_blocked:
+        condition = _to_keep(offer.source, state)
+        if offer.blockers:
             condition += _AFTER_BLOCKERS
-        yield condition, trial if is_blocked else _restore(stale)
-        if verdict.trusted:
-            yield "otherwise", suggest_variant("check", snapshot=verdict.trusted.address)
-    elif verdict.step is Question.WHERE_IS_A_BACKUP and state.possible_backup and state.possible_backup.doubt:
-        yield _IF_TRUSTED, suggest_variant("check", snapshot=state.possible_backup.address)
+        yield condition, _restore(offer)
+    yield from _choices_of_doubtful_data(verdict, state)
+    yield from _answers(verdict, state, observations)
+
+
+def _choices_of_doubtful_data(verdict: Verdict, state: ClusterState) -> Iterator[tuple[str, NextStep]]:
+    """Offer the data that is too old, or too little trusted, to be advised."""
+    stale = (verdict.if_lost or verdict).stale
+    if stale is None:
+        backup = state.possible_backup
+        if verdict.step is Question.WHERE_IS_A_BACKUP and backup and backup.doubt:
+            yield _IF_TRUSTED, suggest_variant("check", snapshot=backup.address)
+        return
+    condition = _IF_TRUSTED if stale.source.doubt else "if there is nothing newer"
+    may_be_blocked = stale.blockers or stale.with_secrets
+    if stale.source.kind is SourceKind.BACKUP and may_be_blocked:  # `check` shows what blocks a backup's restore
+        yield condition, suggest_variant("check", snapshot=stale.source.address)
+    elif stale.blockers:
+        yield condition + _AFTER_BLOCKERS, _restore(stale)
+    else:
+        yield condition, _restore(stale)
+    if verdict.trusted:
+        yield "otherwise", suggest_variant("check", snapshot=verdict.trusted.address)
+
+
+def _answers(verdict: Verdict, state: ClusterState, observations: Observations) -> Iterator[tuple[str, NextStep]]:
+    """Yield a command for each answer to the verdict's question, or the command that must precede its remedy."""
     if verdict.if_lost and verdict.if_lost.restore:
         yield _IF_LOST if verdict.can_start else "then", _restore(verdict.if_lost.restore)
     elif verdict.if_lost and verdict.if_lost.step is Remedy.REMOVE_MEMBER:

@@ -321,10 +321,14 @@ def _unexplained(state: ClusterState, parts: Iterable[Member | Service]) -> Iter
 
 
 def _ask_about_members(state: ClusterState, members: list[Member]) -> Iterator[Verdict]:
-    if sum(bool(member.reachable) for member in members) >= state.majority:
+    """Ask first about whatever keeps the quorum away: the faults of reachable members, or the unreachable ones."""
+    reachable_are_majority = sum(bool(member.reachable) for member in members) >= state.majority
+    if reachable_are_majority:
         yield from _unexplained(state, members)
-    yield from _ask_about_unseen(state)
-    yield from _unexplained(state, members)
+        yield from _ask_about_unseen(state)
+    else:
+        yield from _ask_about_unseen(state)
+        yield from _unexplained(state, members)
 
 
 def _ask_about_unseen(state: ClusterState) -> Iterator[Verdict]:
@@ -362,26 +366,41 @@ def has_no_agreed_data(state: ClusterState) -> bool:
 
 
 def _replace_members(state: ClusterState) -> Iterator[Verdict]:
-    """Remove other broken members first: etcd adds a member only if all voters are connected and it has no learner."""
+    """Yield the steps that give one broken member new data. The next `check` turns to the next member.
+
+    etcd adds a member only if all voters are connected and it has no learner. So the other broken members are removed
+    first, and nothing joins while a member is down whose data may be intact.
+    """
     broken = [member for member in state.members if member.needs_new_data]
-    yield from (_remove_stranger(state, member) for member in broken if not member.in_inventory)
-    listed = [member for member in state.members if member.is_listed]
-    down = [member for member in listed if not member.serves]
-    if not all(member.needs_new_data for member in down):
-        return
+    for member in broken:
+        if not member.in_inventory:
+            yield _remove_stranger(state, member)
+    down = [member for member in state.members if member.is_listed and not member.serves]
     joinable = [member for member in broken if member.reachable]
-    if member := min(joinable, key=lambda member: member not in down, default=None):
-        yield from (Verdict(Remedy.REMOVE_MEMBER, (other.host,)) for other in down if other is not member)
-        # Each would make `join` refuse.
-        yield from _repairs([member])
-        yield from _repair_harmful(defect for defect in state.defects if defect.finding in state.blockers)
-        for defect in state.defects:
-            if (defect.finding.name, defect.finding.host) == (Check.CERTIFICATE_NAMES, member.host):
-                yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
-        if member.serves and member.votes and len(state.serving) <= state.majority:  # `join` would stop it first
+    if not joinable or not all(member.needs_new_data for member in down):
+        return
+
+    # Begin with a member that is down: replacing it takes nothing from the quorum.
+    joining = next((member for member in joinable if member in down), joinable[0])
+    for member in down:
+        if member is not joining:
             yield Verdict(Remedy.REMOVE_MEMBER, (member.host,))
-        overrides = (Check.MEMBER_HEALTHY,) if member.serves else ()
-        yield Verdict(Remedy.JOIN, (member.host,), overrides=overrides, disables_auth=state.auth_blocks_join)
+    yield from _repairs_before_join(state, joining)
+    # `join` stops the member before it removes it.
+    is_needed_for_quorum = joining.serves and joining.votes and len(state.serving) <= state.majority
+    if is_needed_for_quorum:
+        yield Verdict(Remedy.REMOVE_MEMBER, (joining.host,))
+    overrides = (Check.MEMBER_HEALTHY,) if joining.serves else ()
+    yield Verdict(Remedy.JOIN, (joining.host,), overrides=overrides, disables_auth=state.auth_blocks_join)
+
+
+def _repairs_before_join(state: ClusterState, member: Member) -> Iterator[Verdict]:
+    """Yield the repair of each fault that would make `join` refuse."""
+    yield from _repairs([member])
+    yield from _repair_harmful(defect for defect in state.defects if defect.finding in state.blockers)
+    for defect in state.defects:
+        if defect.finding.name == Check.CERTIFICATE_NAMES and defect.finding.host == member.host:
+            yield Verdict(Remedy.REPAIR, defect.hosts, defect.cause)
 
 
 def _remove_stranger(state: ClusterState, stranger: Member) -> Verdict:
@@ -416,7 +435,15 @@ def _resolve_corruption(state: ClusterState) -> Iterator[Verdict]:
 
 
 def _restore(state: ClusterState) -> Verdict:
-    """Advise a restore, but first ask the operator about unreachable masters, which may have the newest data."""
+    """Advise a restore, or ask the question that must be answered first. The first row that applies decides.
+
+    situation                                                  verdict
+    a master is unreachable, and may have the newest data      ask about that master
+    no master has its settings                                 see `_rebuild`
+    no data, or only doubtful leftovers beside a newer backup  ask for a backup
+    several offers, a doubtful one, or unusable newer data     let the operator choose
+    one trusted offer                                          see `_advise`
+    """
     if question := next(_ask_about_unseen(state), None):
         return question
     masters = [member for member in state.members if member.in_inventory]
@@ -426,25 +453,34 @@ def _restore(state: ClusterState) -> Verdict:
     offers = tuple(_restore_from(source, left_out, state) for source in data_to_offer(state))
     if not offers:
         return _ask_for_backup(state)
-    may_have_better_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
     if all(offer.source.doubt and _hides_backup(offer.source, state) for offer in offers):
         return _ask_for_backup(state)
-    if len(offers) > 1 or offers[0].source.doubt or may_have_better_data or wals_without_base(state):
+    # The operator may still save the deleted files of a running etcd, or find the backup that a WAL continues.
+    has_detached_data = any(source.flaw is Flaw.DETACHED for source in state.candidates)
+    may_have_better_data = has_detached_data or bool(wals_without_base(state))
+    if len(offers) > 1 or offers[0].source.doubt or may_have_better_data:
         return Verdict(Question.WHICH_CLUSTER, left_out, offers=offers)
     return _advise(offers[0], state)
 
 
 def _advise(restore: Restore, state: ClusterState) -> Verdict:
-    if _hides_backup(restore.source, state):
+    """Advise the only restore on offer, unless the operator is likely to have better data."""
+    source = restore.source
+    if _hides_backup(source, state):
         return _ask_for_backup(state)
-    stranded = [copy for copy in state.sources if copy.is_stranded and restore.source.kind is SourceKind.BACKUP]
-    reach_s = restore.source.reach_s
-    may_lack_writes = any(may_have_more(copy.address, copy.written_s, reach_s, state.now_s) for copy in stranded)
-    if restore.source.doubt or may_lack_writes:
+    if source.doubt or _may_lack_stranded_writes(source, state):
         return Verdict(Question.WHERE_IS_A_BACKUP, stale=restore)
-    if not _is_stale(restore.source, state):
-        return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
-    return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
+    if _is_stale(source, state):
+        return Verdict(Question.WHERE_IS_A_BACKUP, follow_up=FollowUp.SEARCH_LAPTOP, stale=restore)
+    return Verdict(Remedy.RESTORE, restore.left_out, restore=restore)
+
+
+def _may_lack_stranded_writes(source: Source, state: ClusterState) -> bool:
+    """Return whether a backup may be older than a copy that cannot be read, because its master has no settings."""
+    if source.kind is not SourceKind.BACKUP:
+        return False
+    stranded = [copy for copy in state.sources if copy.is_stranded]
+    return any(may_have_more(copy.address, copy.written_s, source.reach_s, state.now_s) for copy in stranded)
 
 
 def _hides_backup(source: Source, state: ClusterState) -> bool:
@@ -489,6 +525,21 @@ def _requested_restore(state: ClusterState) -> Restore | None:
 
 
 def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState) -> Restore:
+    overrides = _needed_overrides(source, left_out, state)
+    blockers = []
+    for finding in state.blockers:
+        is_overridden = finding.can_override and finding.name in overrides
+        if not is_overridden and _still_blocks(finding, source, left_out):
+            blockers.append(finding)
+    # By itself, a salvage takes the newest data of the members of one stopped cluster.
+    names_data = bool(state.split_sides or state.serving) or source.kind is SourceKind.COPY
+    is_manual = bool(left_out) and state.needs_manual_strategy
+    at = _point(source, state)
+    return Restore(source, left_out, at, overrides, tuple(blockers), is_manual=is_manual, names_data=names_data)
+
+
+def _needed_overrides(source: Source, left_out: tuple[str, ...], state: ClusterState) -> tuple[str, ...]:
+    """Return the checks that would block the restore for a reason that the diagnosis has already weighed."""
     overrides = []
     if state.loss or source.seems_foreign:
         overrides.append(Check.OTHER_CLUSTER)
@@ -500,12 +551,7 @@ def _restore_from(source: Source, left_out: tuple[str, ...], state: ClusterState
     with_subfolder = {finding.host for finding in overridable if finding.name == Check.DATA_VOLUME} - set(left_out)
     if with_subfolder and all(_was_subfolder_read(host, state) for host in with_subfolder):
         overrides.append(Check.DATA_VOLUME)  # the data in the subdirectory was compared, and stays where it is
-    overridden = [finding for finding in overridable if finding.name in overrides]
-    standing = [finding for finding in state.blockers if finding not in overridden]
-    blockers = tuple(finding for finding in standing if _still_blocks(finding, source, left_out))
-    is_manual = bool(left_out) and state.needs_manual_strategy
-    restore = Restore(source, left_out, _point(source, state), tuple(overrides), blockers, is_manual=is_manual)
-    return replace(restore, names_data=bool(state.split_sides or state.serving) or source.kind is SourceKind.COPY)
+    return tuple(overrides)
 
 
 def _was_subfolder_read(host: str, state: ClusterState) -> bool:
