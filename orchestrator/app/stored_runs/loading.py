@@ -79,15 +79,21 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     """
     state = await require_run(cluster, run)
     plans = await state.read_plans(cluster)
-    readable = filter(None, plans.values())
-    already_left_out = {host.name for stored in readable for host in stored.inventory.left_out}
     plan = agreed_plan(plans, [host.name for host in cluster.inventory.left_out])
     is_ours = not executed_plan_hashes(plan).isdisjoint(state.plan_hashes.values())
     if not is_ours:
         refuse_foreign(cluster, plan)
-    lacking = () if resumes else lacking_masters(plan, cluster.inventory)
-    left_out = [host.name for host in plan.inventory.left_out if host.name not in lacking]
+
+    left_out = [host.name for host in plan.inventory.left_out]
+    if not resumes:  # an undo has its own rule for a master that has left the inventory since
+        lacking = lacking_masters(plan, cluster.inventory)
+        left_out = [name for name in left_out if name not in lacking]
+    # An exclusion that a stored plan records was verified when it was made.
+    already_left_out: set[str] = set()
+    for stored in filter(None, plans.values()):
+        already_left_out.update(host.name for host in stored.inventory.left_out)
     await require_masters_lost(cluster, [name for name in left_out if name not in already_left_out])
+
     cluster = cluster.leave_out(left_out).skip_workers(plan.inventory.skipped)
     cluster.adopt(plan, unless=() if resumes else cluster.remotes)  # an undo examines a host that responds
     state = replace(state, records=credible_records(plan, state.records))
@@ -95,7 +101,9 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
         cluster.require_masters_connected()
     except UnreachableError as error:
         unreachable = {host.name for host in cluster.inventory.hosts_to_stop} - cluster.remotes.keys()
-        late = unreachable | cluster.late if allows_late_now(plan, state.records) else ()
+        late: set[str] = set()
+        if allows_late_now(plan, state.records):
+            late = unreachable | cluster.late
         # The error suggests `check`, which suggests `status`, which suggests this command: a loop.
         error.next_step = None
         raise with_late_advice(error, plan, late, is_resumed=resumes) from None

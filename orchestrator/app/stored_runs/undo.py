@@ -154,6 +154,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         problem = "a disk has moved since the plan was shown; nothing was changed"
         raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
     plan = await fence_and_replan(planned)
+    # The target is fenced now, and its plain undo is unchanged. A copy, or a plan with more risks, takes its place.
     if chosen.plan is not planned.plan:
         if chosen.file is None and has_new_primary(planned.plan, plan):  # `run_plan` rechecks only for a copy
             problem = "a database's primary has changed since the plan was shown; nothing was changed"
@@ -178,14 +179,21 @@ async def run_or_roll_back_plainly(cluster: Cluster, plan: Plan, attempt: Attemp
 
 
 async def _plan_fallback(cluster: Cluster, plan: Plan, error: OrchestratorError) -> PlannedUndo | None:
+    """Plan the plain rollback that replaces a failed copy. Return None if the operator must decide.
+
+    the run has stopped                                        result
+    because of the operator, a lock, the link or a failover    None: the copy is not at fault
+    from `commit` on, if volumes are to be reverted            None: the volumes phase halts a run on purpose
+    from `api` on                                              None: the copy has done its part
+    earlier                                                    the plain rollback
+    """
     if isinstance(error, InterruptedRunError | NotConfirmedError | LockedError | UnreachableError | FailoverError):
         return None
-    # The volumes phase halts a run on purpose. Once the API has started, the copy has done its part.
     volumes = plan.phase(PhaseName.VOLUMES)
-    last = PhaseName.COMMIT if volumes and volumes.steps else PhaseName.API
+    too_late = PhaseName.COMMIT if volumes and volumes.steps else PhaseName.API
     with suppress(OrchestratorError):  # The first error says how to go on.
         state = await require_run(cluster, plan.run)
-        if not has_phase_started(state.records, last):
+        if not has_phase_started(state.records, too_late):
             return await plan_undo(cluster, "rollback", plan.run, frozenset(plan.overrides))
     return None
 
@@ -205,20 +213,31 @@ async def plan_undo(
     if not needs_history or run or await lookup_run(cluster, None):
         target = _last_undo(run, runs) if kind is PlanKind.FINISH else run
         return await _plan_undo(cluster, kind, target, runs, overrides)
+    return await _plan_undo_of_newest(cluster, kind, history, overrides)
+
+
+async def _plan_undo_of_newest(
+    cluster: Cluster, kind: PlanKind, history: RunHistory, overrides: frozenset[str]
+) -> PlannedUndo:
+    """Plan a `rollback` of the newest run in effect, or a `finish` of the newest one that has files left."""
+    runs = history.runs
     in_effect = [past for past in runs if not past.undone_by or past.is_cancelled]
     candidates = [past for past in in_effect if _applies_to(kind, past.plan)]
-    _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
-    if kind is PlanKind.ROLLBACK and candidates:
-        return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
+    if not candidates:
+        _refuse_ambiguous_choice(kind, history, None)
+        cluster.require_masters_connected()  # an unreachable master may have the run
+        raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
+    newest = candidates[0]
+    _refuse_ambiguous_choice(kind, history, newest)
+    if kind is PlanKind.ROLLBACK:
+        return await _plan_undo(cluster, kind, newest.plan.run, runs, overrides)
     for past in candidates:
-        if not past.finished_by and not is_replacement(past.plan):  # an empty machine had no data to keep
-            _refuse_ambiguous_choice(kind, history, past)
-            with suppress(NothingLeftError):
-                return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
-    if candidates:
-        raise NothingLeftError(f"run {candidates[0].plan.run} has nothing left to delete", suggest_command("runs"))
-    cluster.require_masters_connected()
-    raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
+        if past.finished_by or is_replacement(past.plan):  # an empty machine had no data to keep
+            continue
+        _refuse_ambiguous_choice(kind, history, past)
+        with suppress(NothingLeftError):  # only the hosts know whether the files are still there
+            return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
+    raise NothingLeftError(f"run {newest.plan.run} has nothing left to delete", suggest_command("runs"))
 
 
 def _applies_to(kind: PlanKind, target: Plan) -> bool:
@@ -261,11 +280,15 @@ async def _plan_undo(
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     failed = None
     if run and kind is PlanKind.ROLLBACK and _can_be_replaced(loaded):
+        # The operator has named an unfinished rollback through a copy. The target is still the restore behind it.
         failed = loaded
         loaded = await load_run(failed.cluster, failed.plan.undoes)
     else:
         _require_applicable(kind, loaded)
     undone = loaded.plan
+    rolls_back_restore = kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE
+
+    # Examine the hosts as they will be once the undo has moved their earlier manifests back.
     if has_phase_started(loaded.state.records, PhaseName.STOP):
         manifests = await returning_manifests(loaded.cluster, undone, kind)
     else:
@@ -276,16 +299,19 @@ async def _plan_undo(
     # Two competing runs may each have locked some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
         _refuse_other_run_locks(failed or loaded, facts_by_host)
+
     past = next((past for past in runs if past.plan.run == undone.run), None)
-    other_runs = (
-        runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
-    )
+    other_runs: tuple[str, ...] = ()
+    if past and kind is PlanKind.FINISH:
+        other_runs = runs_finished_with(past, runs, include_earlier_undos=sweeps)
     pods = PodListing()
-    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+    if rolls_back_restore:
         pods = await _pods_since_restore(loaded, facts_by_host)
     plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed, runs)
+
+    # Some checks need the plan: whether it starts etcd, and whether it leaves a quorum.
     findings = list(plan.findings) if kind is PlanKind.FINISH else []
-    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+    if rolls_back_restore:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
         findings += rollback.check_rollback(undone, past.superseded_by if past else ())
         if not plan.leaves_no_quorum:
@@ -297,6 +323,7 @@ async def _plan_undo(
         findings = [with_put_back_advice(finding, runs) for finding in findings]
     overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
+
     if kind is PlanKind.FINISH:
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
