@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
+from orchestrator.core.model.frozen_text import NEW_MOUNT
 from orchestrator.core.text import format_duration, printable, to_int
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.core.times import HOUR_S
@@ -30,6 +31,15 @@ class SecretsStatus(Frozen):
     is_uploaded: bool
     failure: str
     lacks: tuple[str, ...] | None = None
+
+    @property
+    def new_mounts(self) -> list[str]:
+        """The entries of ``lacks`` that a renewed schedule would save. The host records a reason only in words."""
+        return [lack for lack in self.lacks or () if _is_new_mount(lack)]
+
+
+def _is_new_mount(lack: str) -> bool:
+    return any(wording in lack for wording in NEW_MOUNT)
 
 
 def read_secrets_status(facts: Mapping[str, str]) -> SecretsStatus | None:

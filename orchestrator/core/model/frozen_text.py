@@ -1,4 +1,4 @@
-"""Text by which stored plans, and the output of their scripts, are recognized. Use it only for reading.
+"""Text by which stored plans, and the output of stored scripts, are recognized. Use it only for reading.
 
 A resumed run executes the scripts in its plan, which any release may have written. So never change or remove a pattern
 here. To reword such a message, add the new wording as an alternative.
@@ -16,6 +16,9 @@ HOST_BOOTING = ("the host is still booting",)
 """Printed by `workers/is_restarted.sh`."""
 KUBELET_NOT_RESTARTED = ("systemd has stopped restarting kubelet",)
 """Printed by `workers/is_restarted.sh`."""
+
+NEW_MOUNT = ("is a new mount",)
+"""Part of the reason that `units/opened_files.sh` records on a master. Installed schedules keep their scripts."""
 
 NO_FLAGS_COMPARED = ("the control plane's images, flags and files",)
 """How `PlannedSettings.uncompared` begins if no flag was compared. A plan has no other record of that."""

@@ -124,8 +124,8 @@ def _check_secrets(state: BackupState, host: str) -> Iterator[Problem]:
         yield Problem(Level.WARNING, host, "its certificates and keys are not saved", renew(state))
     elif secrets.failure:
         yield Problem(Level.WARNING, host, secrets.failure, run_jobs(state, host, "secrets"))
-    elif added := [lack for lack in secrets.lacks or () if "is a new mount" in lack]:
-        what = f"its secrets archive lacks files: {'; '.join(truncate_list(added))}"
+    elif secrets.new_mounts:
+        what = f"its secrets archive lacks files: {'; '.join(truncate_list(secrets.new_mounts))}"
         yield Problem(Level.WARNING, host, what, (*renew(state), *run_jobs(state, host, "secrets")))
     elif secrets.lacks:  # no schedule saves these
         yield Problem(Level.OK, host, "its secrets archive omits files; if a rebuild needs them, keep a copy yourself")
