@@ -62,6 +62,7 @@ from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
+from orchestrator.core.plans.undo.target import RollbackLoss
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.unresumable import with_fallback
 from orchestrator.core.transfer.relay import count_laptop_uploads
@@ -119,12 +120,14 @@ class RollbackRequest:
 
     Attributes:
         plain: The plan that only renames directories.
+        loss: What that plan loses.
         target: The restore.
         failed: An unfinished rollback of the same restore, which this one replaces.
         overrides: Those of this command. The plain plan also has the restore's.
     """
 
     plain: Plan
+    loss: RollbackLoss
     target: LoadedRun
     failed: LoadedRun | None
     facts_by_host: Mapping[str, HostFacts]
@@ -353,7 +356,7 @@ async def _plan_copy(
     planned = await optional(work, timeouts.COPY_S)
     if isinstance(planned, Unavailable):
         return planned
-    plan = as_rollback(planned.preview.plan, request.plain, cluster.scripts)
+    plan = as_rollback(planned.preview.plan, request.plain, request.loss, cluster.scripts)
     return ChosenRollback(plan, planned.file, carried=planned.carried, findings=findings)
 
 

@@ -58,7 +58,13 @@ from orchestrator.core.plans.undo.edited import replacing
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
 from orchestrator.core.plans.undo.pods import rollback_pod_listing, undo_parking
-from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
+from orchestrator.core.plans.undo.target import (
+    RollbackLoss,
+    UndoTarget,
+    describe_rollback_loss,
+    describe_undo_loss,
+    estimate_undo,
+)
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import lacking_masters, with_choices_of, with_overrides_of
@@ -104,6 +110,7 @@ class PlannedUndo:
         other_runs: For `finish`, the ids of the other runs whose files are deleted too.
         overrides: The blockers that the operator has overridden.
         failed: The unfinished rollback of the same run that this rollback replaces.
+        rollback_loss: What a rollback loses, if its target has restored a snapshot. None for any other undo.
     """
 
     plan: Plan
@@ -115,6 +122,7 @@ class PlannedUndo:
     overrides: tuple[str, ...] = ()
     failed: LoadedRun | None = None
     runs: Sequence[PastRun] = ()
+    rollback_loss: RollbackLoss | None = None
 
     @property
     def latest(self) -> LoadedRun:
@@ -136,13 +144,20 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     cluster = await connect_after_run(session)
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
     chosen = ChosenRollback(planned.plan)
-    if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
+    if planned.rollback_loss and planned.target.plan.kind is PlanKind.RESTORE:
         # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
         will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
         wanted = RollbackRequest(
-            planned.plan, planned.target, planned.failed, planned.facts_by_host, request.overrides, request.protects
+            plain=planned.plan,
+            loss=planned.rollback_loss,
+            target=planned.target,
+            failed=planned.failed,
+            facts_by_host=planned.facts_by_host,
+            overrides=request.overrides,
+            protects=request.protects,
+            will_prompt=will_prompt,
         )
-        chosen = await choose_rollback(replace(wanted, will_prompt=will_prompt), session)
+        chosen = await choose_rollback(wanted, session)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
@@ -307,7 +322,8 @@ async def _plan_undo(
     pods = PodListing()
     if rolls_back_restore:
         pods = await _pods_since_restore(loaded, facts_by_host)
-    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed, runs)
+    undo_id = new_run_id(cluster.clock)
+    plan, loss = await _build_plan(kind, loaded, facts_by_host, pods, undo_id, other_runs, failed, runs)
 
     # Some checks need the plan: whether it starts etcd, and whether it leaves a quorum.
     findings = list(plan.findings) if kind is PlanKind.FINISH else []
@@ -328,7 +344,7 @@ async def _plan_undo(
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
         plan = plan.model_copy(update={"lost": (*plan.lost, *salvaged, *kept)})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs, loss)
 
 
 def _can_be_replaced(loaded: LoadedRun) -> bool:
@@ -407,7 +423,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     run = undo.target.plan.run
     state = await require_run(loaded.cluster, run)
     refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
-    new_plan = await _build_plan(
+    new_plan, _ = await _build_plan(
         undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed, undo.runs
     )
     if new_plan.phases != undo.plan.phases:
@@ -458,14 +474,15 @@ async def _build_plan(
     other_runs: Sequence[str],
     failed: LoadedRun | None,
     runs: Sequence[PastRun],
-) -> Plan:
+) -> tuple[Plan, RollbackLoss | None]:
+    """Return the plan of the undo and, for the rollback of a restore, what it loses."""
     cluster = loaded.cluster
     state = loaded.state
     plan = loaded.plan
     if plan.kind is PlanKind.PUT_BACK:
         if kind is PlanKind.FINISH and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is unfinished", suggest_command("resume", plan.run))
-        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
+        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run), None
     if kind is PlanKind.UNLOCK and is_replacement(plan):  # one master may have no data volume yet
         planner: Callable[[UndoTarget], tuple[Phase, ...]] = plan_unlock_replacement
         leftovers = {}
@@ -507,17 +524,18 @@ async def _build_plan(
     )
     if kind is PlanKind.FINISH:
         findings = (*finish.check_same_cluster(undone, runs), *finish.check_copies(undone, runs))
-        return undo.model_copy(update={"findings": findings})
+        return undo.model_copy(update={"findings": findings}), None
     if not kind.reverts_a_run:
-        return undo
+        return undo, None
+    loss = describe_rollback_loss(undone) if kind is PlanKind.ROLLBACK else None
     undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})
     if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
         undo = undo.model_copy(update={"identity_path": plan.identity_path})
     if undone.needs_restore_after(kind):
-        return with_choices_of(plan, undo)
+        return with_choices_of(plan, undo), loss
     if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
         undo = undo.model_copy(update={"applications": await forecast_rollback(cluster, plan, facts_by_host, pods)})
-    return with_overrides_of(plan, undo)
+    return with_overrides_of(plan, undo), loss
 
 
 async def _fence(undo: PlannedUndo) -> None:

@@ -12,7 +12,7 @@ from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.steps import make_phase
 from orchestrator.core.plans.summary import left_out_warnings
 from orchestrator.core.plans.take_over import with_take_over
-from orchestrator.core.plans.undo.target import NOT_UNDONE, UndoTarget
+from orchestrator.core.plans.undo.target import NOT_UNDONE, RollbackLoss, UndoTarget
 from orchestrator.core.runs.markers import RecordsByHost, has_phase_started
 from orchestrator.core.runs.progress import PriorResult, evaluate_past, records_for_step
 from orchestrator.core.scripts import scripts_used_by
@@ -34,15 +34,16 @@ def copy_obstacle(restore: Plan, failed: RecordsByHost | None) -> str | None:
     return None
 
 
-def as_rollback(copy: Plan, plain: Plan, scripts: Mapping[str, str]) -> Plan:
+def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[str, str]) -> Plan:
     """Return the restore of the copy with the plain rollback's identity, checks and `undo` hook."""
     assert copy.applications is not None
     volumes = plain.phase(PhaseName.VOLUMES) or make_phase(
         PhaseName.VOLUMES, (), note="no persistent volume will be reverted"
     )
     phases = tuple(volumes if phase.name is PhaseName.VOLUMES else phase for phase in copy.phases)
-    writes, lower_revision, *_ = plain.lost
-    lost = (writes,) if copy.bump else (writes, lower_revision)
+    lost = [loss.writes]
+    if not copy.bump:
+        lost.append(loss.lower_revision)
     accepted = [finding for finding in copy.findings if finding.name == Check.LEADER_CHANGED]
     v2_store = [finding for finding in copy.findings if finding.name == Check.V2_STORE]
     findings = (*map(_for_copy, plain.findings), *accepted, *v2_store)

@@ -284,9 +284,36 @@ def _describe_deleted_wals(target: UndoTarget) -> Iterator[str]:
             yield describe_deleted_wal(run, periods)
 
 
+@dataclass(frozen=True, slots=True)
+class RollbackLoss:
+    """The warnings of a plain rollback that a rollback through a copy may need too.
+
+    Attributes:
+        writes: What was written since the restore.
+        lower_revision: What happens to the pods and to other clients, unless a copy raises the revision.
+    """
+
+    writes: str
+    lower_revision: str
+
+
+def describe_rollback_loss(target: UndoTarget) -> RollbackLoss | None:
+    """Return None if the target has not restored a snapshot."""
+    restored = target.plan.restored
+    if restored is None:
+        return None
+    newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
+    # A master that the restore excluded still counts the revisions of the old history.
+    own = [facts.member.revision for name, facts in target.facts_by_host.items() if name in target.plan.masters]
+    written = max(own, default=0) - restored.revision
+    writes = f"everything written since the restore of revision {restored.revision}"
+    if 0 < written < AUTO_REVISIONS // 2:  # more would be a later bump
+        writes += f": {pluralize(written, 'revision')}"
+    return RollbackLoss(writes, _describe_effect_on_pods(target, newest or restored.revision))
+
+
 def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     run = target.plan.run
-    restored = target.plan.restored
     if kind is PlanKind.FINISH and target.plan.kind is PlanKind.JOIN:
         return ("the data of the failed member; the member that replaced it will be verified first",)
     if kind is PlanKind.FINISH:
@@ -303,20 +330,10 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     may_have_stopped_pods = target.plan.estimate.pods_s and target.has_phase_started(PhaseName.DOWN)
     if kind is PlanKind.ABORT and may_have_stopped_pods and not target.plan.had_quorum:
         return (f"the newer pods that run {run} has terminated: kubelet cannot start them without an API server",)
-    if kind is not PlanKind.ROLLBACK or restored is None:
+    loss = describe_rollback_loss(target) if kind is PlanKind.ROLLBACK else None
+    if loss is None:
         return ()
-    newest = max((facts.member.revision for facts in target.facts_by_host.values()), default=0)
-    # A master that the restore excluded still counts the revisions of the old history.
-    own = [facts.member.revision for name, facts in target.facts_by_host.items() if name in target.plan.masters]
-    written = max(own, default=0) - restored.revision
-    since = (
-        f": {pluralize(written, 'revision')}" if 0 < written < AUTO_REVISIONS // 2 else ""
-    )  # more would be a later bump
-    texts = [
-        f"everything written since the restore of revision {restored.revision}{since}",
-        _describe_effect_on_pods(target, newest or restored.revision),
-        NOT_UNDONE,
-    ]
+    texts = [loss.writes, loss.lower_revision, NOT_UNDONE]
     empty = join_names([master.name for master in target.masters_without_data])
     if empty and not target.rollback_has_no_quorum:
         texts.append(
