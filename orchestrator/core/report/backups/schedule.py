@@ -22,7 +22,6 @@ from orchestrator.core.text import format_duration, pluralize
 from orchestrator.core.times import DAY_S, HOUR_S, WEEK_S
 
 _MAX_TIMES = 4
-_ONLY_SETTINGS = "update the copy of the settings"
 _JOB_NAMES = {
     "backup": "backups",
     "verify": "test restores",
@@ -51,12 +50,17 @@ def schedule_lines(
         reason = "the schedule is already in place" if settings else "no master has a schedule"
         return (*lines, ("result", f"nothing to change: {reason}"))
 
+    hosts_to_change = [host for host in inventory.hosts_to_stop if host.name in changing]
+    # A host without jobs only keeps a copy of the settings. That is worth a line only if nothing else changes.
+    with_jobs = []
+    for host in hosts_to_change:
+        had_jobs = installed[host.name].has_jobs
+        if had_jobs or scheduled_jobs(host, inventory.cluster, changing[host.name]):
+            with_jobs.append(host)
     changes = [
         (host.name, _describe_change(host, inventory.cluster, installed[host.name], changing[host.name]))
-        for host in inventory.hosts_to_stop
-        if host.name in changing
+        for host in with_jobs or hosts_to_change
     ]
-    changes = [change for change in changes if change[1] != _ONLY_SETTINGS] or changes
     for number, (change, hosts) in enumerate(group_hosts_by_message(changes).items()):
         lines.append(("" if number else "changes", f"{', '.join(hosts)}: {change}"))
     if first_jobs:
@@ -143,7 +147,7 @@ def _ending_options(old: ScheduleSettings, new: ScheduleSettings) -> Iterator[st
 def _describe_change(host: Host, cluster: str, installed: MasterSchedule, files: Mapping[str, str]) -> str:
     remaining = scheduled_jobs(host, cluster, files)
     if not installed.has_jobs:
-        return "install this schedule" if remaining else _ONLY_SETTINGS
+        return "install this schedule" if remaining else "update the copy of the settings"
     if dict(installed.files) == files:
         return "start the timers, which are not running"
     ending = [_JOB_NAMES[job] for job in scheduled_jobs(host, cluster, installed.files) if job not in remaining]

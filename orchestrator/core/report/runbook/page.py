@@ -53,6 +53,7 @@ class CommandBlock:
         expected_output: The text with which the output must end on each machine.
         instruction: The text that introduces the block.
         is_barrier: Whether all machines must show the expected output before the operator continues.
+        is_about_order: Whether the instruction only gives the order of the machines, which one machine does not need.
     """
 
     machines: tuple[str, ...]
@@ -60,6 +61,7 @@ class CommandBlock:
     expected_output: str = ""
     instruction: str = ""
     is_barrier: bool = False
+    is_about_order: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -170,7 +172,7 @@ def _merge_blocks(blocks: Iterable[CommandBlock]) -> Iterator[CommandBlock]:
         hosts = tuple(dict.fromkeys(host for commands in similar for host in commands.machines))
         lines = tuple(dict.fromkeys(line for commands in similar for line in commands.lines))
         instruction = similar[0].instruction
-        if instruction == _ORDER_INSTRUCTIONS[Order.SEQUENCE] and len(hosts) == 1:
+        if similar[0].is_about_order and len(hosts) == 1:
             instruction = ""
         yield replace(similar[0], machines=hosts, lines=lines, instruction=instruction)
 
@@ -223,15 +225,18 @@ def _step_block(phase: Phase, host: str, steps: Sequence[Step]) -> CommandBlock:
     instruction = _ORDER_INSTRUCTIONS[phase.order].format(batch=pluralize(phase.batch, "host"))
     if questions := [step.act.question for step in steps if isinstance(step.act, Pause)]:
         instruction = escape_markdown(questions[0])
+    is_about_order = phase.order is Order.SEQUENCE and not questions
+    block = CommandBlock((host,), (), instruction=instruction, is_about_order=is_about_order)
     guard = ""
     if phase.order is Order.ROLLING and steps[0].requires:  # the API may fail between two hosts
         guard = f"./check before.{phase.name} && "
     if isinstance(steps[-1].act, Reboot):
-        return CommandBlock((host,), (f"{guard}./step {steps[-1].name}",), instruction=instruction)
-    names, last = " ".join(step.name for step in steps), steps[-1].name
+        return replace(block, lines=(f"{guard}./step {steps[-1].name}",))
+    names = " ".join(step.name for step in steps)
+    last = steps[-1].name
     if phase.order is Order.ROLLING and needs_check(steps[-1]):
-        return CommandBlock((host,), (f"{guard}./step {names} && ./check {last}",), f"{last}: yes", instruction)
-    return CommandBlock((host,), (f"./step {names}",), f"{last}: done", instruction)
+        return replace(block, lines=(f"{guard}./step {names} && ./check {last}",), expected_output=f"{last}: yes")
+    return replace(block, lines=(f"./step {names}",), expected_output=f"{last}: done")
 
 
 def _check_block(name: str, hosts: Sequence[str], instruction: str = "") -> CommandBlock:
