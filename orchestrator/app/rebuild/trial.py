@@ -25,9 +25,8 @@ async def try_rebuild(
         with prepared.assuming(cluster):
             preflight, _ = await prepared.check(RestoreMethod(resolve_strategy(cluster, "")), cluster)
     except NoCertificatesError as error:
-        what, _, remedy = error.message.partition("\n  ")
         choices = [("only if ca.key is lost for good", error.new_pki)] if error.new_pki else []
-        return (block(Check.REBUILD, "", what, remedy),), choices
+        return (block(Check.REBUILD, "", error.problem, error.last_resort),), choices
     except (RefusedError, UsageError) as error:
         return tuple(block(Check.REBUILD, "", line.strip(), "") for line in error.message.splitlines()), []
     return preflight.findings, []

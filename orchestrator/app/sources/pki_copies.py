@@ -33,6 +33,11 @@ class NoCertificatesError(RefusedError):
 
     new_pki: NextStep | None = None
 
+    def __init__(self, problem: str, next_step: NextStep | None = None, *, last_resort: str = "") -> None:
+        super().__init__(f"{problem}\n  {last_resort}" if last_resort else problem, next_step)
+        self.problem = problem
+        self.last_resort = last_resort
+
 
 def find_copies(snapshot: str) -> Iterator[PkiCopy]:
     """Yield the copies of any cluster, the closest first. Raises NoCertificatesError for a remote snapshot."""
@@ -75,10 +80,10 @@ def no_copy_error(snapshot: str, rejected: Sequence[PkiCopy], inventory: Invento
         lacking = ", ".join(rejected[0].lacking) or "the certificate and key of the snapshot's CA"
         problem = f"{rejected[0].address} is a copy of pki, but lacks {lacking}"
     error = NoCertificatesError(
-        f"{printable(problem)}: put one master's whole pki next to the snapshot, as a directory or an unencrypted tar\n"
-        "  if ca.key is lost for good, create new CAs as `check` shows, and repeat this command: that saves every "
-        "object that is not encrypted at rest, but all workers, kubeconfigs and tokens need new credentials",
+        f"{printable(problem)}: put one master's whole pki next to the snapshot, as a directory or an unencrypted tar",
         suggest_command("check", snapshot=snapshot),
+        last_resort="if ca.key is lost for good, create new CAs as `check` shows, and repeat this command: that saves "
+        "every object that is not encrypted at rest, but all workers, kubeconfigs and tokens need new credentials",
     )
     error.new_pki = _suggest_new_pki(Path(snapshot).with_name("new-pki.tar"), inventory)
     return error
