@@ -11,7 +11,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, Severity, unchecked
+from orchestrator.core.model.finding import Finding, Severity, remedy_without_override, unchecked
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.past import PastRun
 from orchestrator.etcd.versions import minor_version
@@ -98,5 +98,4 @@ def check_unread_settings(host: Host, facts: HostFacts, paths: Collection[str]) 
 
 
 def _as_warning(finding: Finding) -> Finding:
-    remedy = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)
-    return finding.model_copy(update={"severity": Severity.WARN, "remedy": remedy})
+    return finding.model_copy(update={"severity": Severity.WARN, "remedy": remedy_without_override(finding)})

@@ -69,10 +69,16 @@ def apply_overrides(finding: Finding, overrides: frozenset[str]) -> Finding:
     if Check.QUORUM_HEALTHY in overrides:  # this override also covers a cluster whose health is unknown
         overrides |= {Check.QUORUM_UNKNOWN}
     if finding.severity is Severity.BLOCK and finding.can_override and finding.name in overrides:
-        remedy = "; ".join(part for part in finding.remedy.split("; ") if "--override" not in part)
+        remedy = remedy_without_override(finding)
         what = f"overridden: {finding.what}"
         return finding.model_copy(update={"severity": Severity.WARN, "what": what, "remedy": remedy})
     return finding
+
+
+def remedy_without_override(finding: Finding) -> str:
+    """Return the remedy without the clauses that name the option, which a mere warning does not need."""
+    clauses = finding.remedy.split("; ")
+    return "; ".join(clause for clause in clauses if "--override" not in clause)
 
 
 def sort_findings(findings: Iterable[Finding]) -> tuple[Finding, ...]:
