@@ -11,6 +11,7 @@ from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.rolled_back import members_continuing
 from orchestrator.core.diagnosis.state import ClusterState, Flaw, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
@@ -44,6 +45,7 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     sources = tuple(replace(source, is_ours=None) if source in leftovers else source for source in state.sources)
     state = replace(state, sources=sources)
     copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in leftovers]
+    copies = [replace(copy, continued_in=members_continuing(copy, members, observations.runs)) for copy in copies]
     if not _needs_comparison(state, copies):
         return state
 

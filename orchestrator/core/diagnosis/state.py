@@ -305,6 +305,7 @@ class Source:
         is_forked: For a copy, whether the members run on a later restore, which may lack some of its writes.
         doubt: Why only the operator may choose it.
         is_stranded: For a copy, whether it would count, but its host lacks the settings that a salvage needs.
+        continued_in: For a copy, the addresses of the members to which a rollback has returned the same data.
     """
 
     kind: SourceKind
@@ -326,6 +327,7 @@ class Source:
     is_forked: bool = False
     doubt: str | None = None
     is_stranded: bool = False
+    continued_in: tuple[str, ...] = ()
 
     @property
     def host(self) -> str:
@@ -351,6 +353,7 @@ class Source:
 
             this data                                              result
             a copy that the other data continues, with no restore  nothing
+            a copy that a member continues, after a rollback       nothing
             a copy from before the other's restore                 its writes; without any, what it may have deleted
             anything else                                          its writes
         """
@@ -360,6 +363,9 @@ class Source:
             return None
         if self.kind is not SourceKind.COPY:
             return own.writes_missing_from(theirs)
+        was_returned = other.address in self.continued_in and own.facts.revision <= theirs.facts.revision
+        if was_returned and own.differs_only_by_later_writes(theirs):
+            return []
         # People copy the data before a restore. Only after an upgrade is a missing object more likely to be deleted.
         by_deletion = is_upgrade_copy(self.address)
         if not self._may_have_restore_before(other) and own.leads_to(theirs, by_deletion=by_deletion):
