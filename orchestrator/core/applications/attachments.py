@@ -97,9 +97,21 @@ class AttachmentForecast:
             self._correct(disk, volume or "", sorted(stale), newer, locator.suspects() if is_missing else [])
 
     def _correct(self, disk: CsiDisk, volume: str, stale: list[str], newer: list[str], suspects: list[str]) -> None:
+        """Correct the disk's records in the copy, and note the Nodes from which the run must detach it.
+
+        the Node is                                       if the copy may be edited    otherwise
+        stale: its record is outdated                     the record is removed        reported as stale
+        newer: it has the disk, and may get a record      the record is written anew   unrecorded, unless it is stale
+        newer, but a record is unsafe or impossible       unrecorded                   unrecorded, unless it is stale
+        a suspect: no reachable host has the disk         unrecorded                   unrecorded, unless it is stale
+        """
         recordable = [] if self._is_terminating(volume) else list(filter(self._is_recordable, newer))
-        writes = [write for node in stale if node not in recordable for write in self._removal(disk, volume, node)]
-        writes += [write for node in recordable for write in self._renewal(disk, volume, node)]
+        writes: list[ProtectiveWrite] = []
+        for node in stale:
+            if node not in recordable:  # a renewal replaces the record
+                writes += self._removal(disk, volume, node)
+        for node in recordable:
+            writes += self._renewal(disk, volume, node)
         has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
         is_corrected = self._input.scope.corrections and has_source and not self._is_encrypted(writes)
         recorded = stale
