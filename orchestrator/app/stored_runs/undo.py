@@ -58,7 +58,13 @@ from orchestrator.core.plans.undo.edited import replacing
 from orchestrator.core.plans.undo.finish import NothingLeftError
 from orchestrator.core.plans.undo.paths import with_planned_paths
 from orchestrator.core.plans.undo.pods import rollback_pod_listing, undo_parking
-from orchestrator.core.plans.undo.target import UndoTarget, describe_undo_loss, estimate_undo
+from orchestrator.core.plans.undo.target import (
+    RollbackLoss,
+    UndoTarget,
+    describe_rollback_loss,
+    describe_undo_loss,
+    estimate_undo,
+)
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import lacking_masters, with_choices_of, with_overrides_of
@@ -104,6 +110,7 @@ class PlannedUndo:
         other_runs: For `finish`, the ids of the other runs whose files are deleted too.
         overrides: The blockers that the operator has overridden.
         failed: The unfinished rollback of the same run that this rollback replaces.
+        rollback_loss: What a rollback loses, if its target has restored a snapshot. None for any other undo.
     """
 
     plan: Plan
@@ -115,6 +122,7 @@ class PlannedUndo:
     overrides: tuple[str, ...] = ()
     failed: LoadedRun | None = None
     runs: Sequence[PastRun] = ()
+    rollback_loss: RollbackLoss | None = None
 
     @property
     def latest(self) -> LoadedRun:
@@ -136,13 +144,20 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
     cluster = await connect_after_run(session)
     planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
     chosen = ChosenRollback(planned.plan)
-    if planned.kind is PlanKind.ROLLBACK and planned.target.plan.kind is PlanKind.RESTORE:
+    if planned.rollback_loss and planned.target.plan.kind is PlanKind.RESTORE:
         # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
         will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
         wanted = RollbackRequest(
-            planned.plan, planned.target, planned.failed, planned.facts_by_host, request.overrides, request.protects
+            plain=planned.plan,
+            loss=planned.rollback_loss,
+            target=planned.target,
+            failed=planned.failed,
+            facts_by_host=planned.facts_by_host,
+            overrides=request.overrides,
+            protects=request.protects,
+            will_prompt=will_prompt,
         )
-        chosen = await choose_rollback(replace(wanted, will_prompt=will_prompt), session)
+        chosen = await choose_rollback(wanted, session)
     if request.dry_run:
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
@@ -154,6 +169,7 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         problem = "a disk has moved since the plan was shown; nothing was changed"
         raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
     plan = await fence_and_replan(planned)
+    # The target is fenced now, and its plain undo is unchanged. A copy, or a plan with more risks, takes its place.
     if chosen.plan is not planned.plan:
         if chosen.file is None and has_new_primary(planned.plan, plan):  # `run_plan` rechecks only for a copy
             problem = "a database's primary has changed since the plan was shown; nothing was changed"
@@ -178,14 +194,21 @@ async def run_or_roll_back_plainly(cluster: Cluster, plan: Plan, attempt: Attemp
 
 
 async def _plan_fallback(cluster: Cluster, plan: Plan, error: OrchestratorError) -> PlannedUndo | None:
+    """Plan the plain rollback that replaces a failed copy. Return None if the operator must decide.
+
+    the run has stopped                                        result
+    because of the operator, a lock, the link or a failover    None: the copy is not at fault
+    from `commit` on, if volumes are to be reverted            None: the volumes phase halts a run on purpose
+    from `api` on                                              None: the copy has done its part
+    earlier                                                    the plain rollback
+    """
     if isinstance(error, InterruptedRunError | NotConfirmedError | LockedError | UnreachableError | FailoverError):
         return None
-    # The volumes phase halts a run on purpose. Once the API has started, the copy has done its part.
     volumes = plan.phase(PhaseName.VOLUMES)
-    last = PhaseName.COMMIT if volumes and volumes.steps else PhaseName.API
+    too_late = PhaseName.COMMIT if volumes and volumes.steps else PhaseName.API
     with suppress(OrchestratorError):  # The first error says how to go on.
         state = await require_run(cluster, plan.run)
-        if not has_phase_started(state.records, last):
+        if not has_phase_started(state.records, too_late):
             return await plan_undo(cluster, "rollback", plan.run, frozenset(plan.overrides))
     return None
 
@@ -205,20 +228,31 @@ async def plan_undo(
     if not needs_history or run or await lookup_run(cluster, None):
         target = _last_undo(run, runs) if kind is PlanKind.FINISH else run
         return await _plan_undo(cluster, kind, target, runs, overrides)
+    return await _plan_undo_of_newest(cluster, kind, history, overrides)
+
+
+async def _plan_undo_of_newest(
+    cluster: Cluster, kind: PlanKind, history: RunHistory, overrides: frozenset[str]
+) -> PlannedUndo:
+    """Plan a `rollback` of the newest run in effect, or a `finish` of the newest one that has files left."""
+    runs = history.runs
     in_effect = [past for past in runs if not past.undone_by or past.is_cancelled]
     candidates = [past for past in in_effect if _applies_to(kind, past.plan)]
-    _refuse_ambiguous_choice(kind, history, candidates[0] if candidates else None)
-    if kind is PlanKind.ROLLBACK and candidates:
-        return await _plan_undo(cluster, kind, candidates[0].plan.run, runs, overrides)
+    if not candidates:
+        _refuse_ambiguous_choice(kind, history, None)
+        cluster.require_masters_connected()  # an unreachable master may have the run
+        raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
+    newest = candidates[0]
+    _refuse_ambiguous_choice(kind, history, newest)
+    if kind is PlanKind.ROLLBACK:
+        return await _plan_undo(cluster, kind, newest.plan.run, runs, overrides)
     for past in candidates:
-        if not past.finished_by and not is_replacement(past.plan):  # an empty machine had no data to keep
-            _refuse_ambiguous_choice(kind, history, past)
-            with suppress(NothingLeftError):
-                return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
-    if candidates:
-        raise NothingLeftError(f"run {candidates[0].plan.run} has nothing left to delete", suggest_command("runs"))
-    cluster.require_masters_connected()
-    raise UsageError(f"no run on any host to {kind}", suggest_command("runs"))
+        if past.finished_by or is_replacement(past.plan):  # an empty machine had no data to keep
+            continue
+        _refuse_ambiguous_choice(kind, history, past)
+        with suppress(NothingLeftError):  # only the hosts know whether the files are still there
+            return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
+    raise NothingLeftError(f"run {newest.plan.run} has nothing left to delete", suggest_command("runs"))
 
 
 def _applies_to(kind: PlanKind, target: Plan) -> bool:
@@ -261,11 +295,15 @@ async def _plan_undo(
     loaded = await wait_for_stale_heartbeat(cluster, await load_run(cluster, run))
     failed = None
     if run and kind is PlanKind.ROLLBACK and _can_be_replaced(loaded):
+        # The operator has named an unfinished rollback through a copy. The target is still the restore behind it.
         failed = loaded
         loaded = await load_run(failed.cluster, failed.plan.undoes)
     else:
         _require_applicable(kind, loaded)
     undone = loaded.plan
+    rolls_back_restore = kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE
+
+    # Examine the hosts as they will be once the undo has moved their earlier manifests back.
     if has_phase_started(loaded.state.records, PhaseName.STOP):
         manifests = await returning_manifests(loaded.cluster, undone, kind)
     else:
@@ -276,16 +314,20 @@ async def _plan_undo(
     # Two competing runs may each have locked some masters, and either run may be unlocked.
     if kind is not PlanKind.UNLOCK:
         _refuse_other_run_locks(failed or loaded, facts_by_host)
+
     past = next((past for past in runs if past.plan.run == undone.run), None)
-    other_runs = (
-        runs_finished_with(past, runs, include_earlier_undos=sweeps) if past and kind is PlanKind.FINISH else ()
-    )
+    other_runs: tuple[str, ...] = ()
+    if past and kind is PlanKind.FINISH:
+        other_runs = runs_finished_with(past, runs, include_earlier_undos=sweeps)
     pods = PodListing()
-    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+    if rolls_back_restore:
         pods = await _pods_since_restore(loaded, facts_by_host)
-    plan = await _build_plan(kind, loaded, facts_by_host, pods, new_run_id(cluster.clock), other_runs, failed, runs)
+    undo_id = new_run_id(cluster.clock)
+    plan, loss = await _build_plan(kind, loaded, facts_by_host, pods, undo_id, other_runs, failed, runs)
+
+    # Some checks need the plan: whether it starts etcd, and whether it leaves a quorum.
     findings = list(plan.findings) if kind is PlanKind.FINISH else []
-    if kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE:
+    if rolls_back_restore:
         require_kept_manifests(loaded.cluster.inventory, undone, manifests)
         findings += rollback.check_rollback(undone, past.superseded_by if past else ())
         if not plan.leaves_no_quorum:
@@ -297,11 +339,12 @@ async def _plan_undo(
         findings = [with_put_back_advice(finding, runs) for finding in findings]
     overridden = tuple(dict.fromkeys(finding.name for finding in blockers(findings)))
     plan = _with_findings(plan, tuple(apply_overrides(finding, overrides) for finding in findings), overridden)
+
     if kind is PlanKind.FINISH:
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
         plan = plan.model_copy(update={"lost": (*plan.lost, *salvaged, *kept)})
-    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs)
+    return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs, loss)
 
 
 def _can_be_replaced(loaded: LoadedRun) -> bool:
@@ -380,7 +423,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     run = undo.target.plan.run
     state = await require_run(loaded.cluster, run)
     refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
-    new_plan = await _build_plan(
+    new_plan, _ = await _build_plan(
         undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed, undo.runs
     )
     if new_plan.phases != undo.plan.phases:
@@ -431,14 +474,15 @@ async def _build_plan(
     other_runs: Sequence[str],
     failed: LoadedRun | None,
     runs: Sequence[PastRun],
-) -> Plan:
+) -> tuple[Plan, RollbackLoss | None]:
+    """Return the plan of the undo and, for the rollback of a restore, what it loses."""
     cluster = loaded.cluster
     state = loaded.state
     plan = loaded.plan
     if plan.kind is PlanKind.PUT_BACK:
         if kind is PlanKind.FINISH and not is_released(plan, state.records):
             raise RefusedError(f"run {plan.run} is unfinished", suggest_command("resume", plan.run))
-        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run)
+        return await plan_undo_put_back(cluster, kind, plan, facts_by_host, run), None
     if kind is PlanKind.UNLOCK and is_replacement(plan):  # one master may have no data volume yet
         planner: Callable[[UndoTarget], tuple[Phase, ...]] = plan_unlock_replacement
         leftovers = {}
@@ -480,17 +524,18 @@ async def _build_plan(
     )
     if kind is PlanKind.FINISH:
         findings = (*finish.check_same_cluster(undone, runs), *finish.check_copies(undone, runs))
-        return undo.model_copy(update={"findings": findings})
+        return undo.model_copy(update={"findings": findings}), None
     if not kind.reverts_a_run:
-        return undo
+        return undo, None
+    loss = describe_rollback_loss(undone) if kind is PlanKind.ROLLBACK else None
     undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})
     if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
         undo = undo.model_copy(update={"identity_path": plan.identity_path})
     if undone.needs_restore_after(kind):
-        return with_choices_of(plan, undo)
+        return with_choices_of(plan, undo), loss
     if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
         undo = undo.model_copy(update={"applications": await forecast_rollback(cluster, plan, facts_by_host, pods)})
-    return with_overrides_of(plan, undo)
+    return with_overrides_of(plan, undo), loss
 
 
 async def _fence(undo: PlannedUndo) -> None:
