@@ -318,6 +318,10 @@ class TaskLostError(Exception):
     """A task produced no result. The message gives the reason."""
 
 
+class NoWorkerError(TaskLostError):
+    """No Dask worker could take the task."""
+
+
 class Executor(Protocol):
     """Runs the tasks of a `fleet` command, one per cluster, either in local processes or on other machines."""
 

@@ -6,7 +6,7 @@ from itertools import count
 from pathlib import Path
 
 from orchestrator.adapters.config.drafts import load_ansible
-from orchestrator.adapters.config.text_file import read_text, resolve_path
+from orchestrator.adapters.config.text_file import read_inventory_text, resolve_path
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.document import MarkedDocument
 from orchestrator.core.inventory.file_kinds import UNSUPPORTED_REASONS, HostFileKind, detect_file_kind
@@ -49,7 +49,7 @@ def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKin
     Return the text, the parsed document and the kind of file. The kind is None for our own inventory format. Raises
     UsageError if the file is unreadable or empty, or describes a kind of cluster that this program cannot restore.
     """
-    text = read_text(path)
+    text = read_inventory_text(path)
     if _is_empty(text):
         # `init` does not overwrite files, so it needs another name.
         raise UsageError(

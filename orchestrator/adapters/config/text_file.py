@@ -57,10 +57,11 @@ def read_lines(path: Path) -> list[str]:
     return re.split(r"\r?\n" if "\n" in text else "\r", text)
 
 
-def read_text(path: Path, description: str = "inventory") -> str:
+def read_text(path: Path, description: str, *, if_missing: UsageError | None = None) -> str:
     """Return the normalized text of a YAML or INI file. The file may be UTF-8, or UTF-16 as from PowerShell.
 
-    ``description`` names the kind of file in error messages. Raises UsageError.
+    ``description`` names the kind of file in error messages. Raises UsageError, which is ``if_missing`` if that is
+    given and the file does not exist.
     """
     try:
         content = read_file(path)
@@ -68,12 +69,8 @@ def read_text(path: Path, description: str = "inventory") -> str:
         message = f"the {description} {path} exceeds the limit of {MAX_FILE_BYTES >> 20} MiB"
         raise UsageError(message, suggest_listing(path)) from error
     except OSError as error:
-        if isinstance(error, FileNotFoundError) and description == "inventory":
-            # Offer two remedies: pass an existing inventory with -i, or let `init` generate one.
-            raise UsageError(
-                f"no inventory {path}: specify one with -i, or create one: orchestrator init USER@MASTER",
-                suggest_external("orchestrator", "init", "--help"),
-            ) from error
+        if isinstance(error, FileNotFoundError) and if_missing:
+            raise if_missing from error
         raise UsageError(f"cannot read the {description} {path}: {error.strerror}", suggest_listing(path)) from error
     try:
         return normalize_whitespace(decode_text(content, "strict"))
@@ -81,6 +78,14 @@ def read_text(path: Path, description: str = "inventory") -> str:
         valid_prefix = decode_text(error.object[: error.start])
         mark = Mark(valid_prefix.count("\n") + 1, len(valid_prefix) - valid_prefix.rfind("\n"))
         raise faults_error(str(path), [Fault(mark, "", "not UTF-8: save the file as UTF-8")]) from error
+
+
+def read_inventory_text(path: Path) -> str:
+    missing = UsageError(
+        f"no inventory {path}: specify one with -i, or create one: orchestrator init USER@MASTER",
+        suggest_external("orchestrator", "init", "--help"),
+    )
+    return read_text(path, "inventory", if_missing=missing)
 
 
 def expand_path(name: str, directory: Path) -> Path:

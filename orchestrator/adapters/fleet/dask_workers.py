@@ -18,11 +18,10 @@ from typing import Any
 import distributed
 from distributed.protocol import pickle as dask_pickle
 
-from orchestrator.core.report.fleet import no_worker_message
 from orchestrator.core.text import format_duration
 from orchestrator.core.timeouts import DASK_WORKER_WAIT_S
 from orchestrator.errors import UnreachableError, UsageError
-from orchestrator.ports import TaskLostError
+from orchestrator.ports import NoWorkerError, TaskLostError
 from orchestrator.reasons import reason_for
 
 _CHECKS_PER_WAIT = 6
@@ -86,14 +85,14 @@ class DaskWorkers:
         if zone not in self._watchers:  # the tasks of a zone share one wait
             self._watchers[zone] = asyncio.create_task(self._wait_until_no_worker(zone))
         if (no_worker := self._watchers[zone]).done():
-            raise TaskLostError(no_worker_message(zone))
+            raise NoWorkerError(_no_worker_message(zone))
         resources = {zone: 1} if zone else None
         future = self._client.submit(_do_here, self._module, f"{limit_s} {task}", pure=False, resources=resources)
         result = asyncio.ensure_future(future.result())
         try:
             await asyncio.wait((result, no_worker), return_when=asyncio.FIRST_COMPLETED)
             if not result.done():
-                raise TaskLostError(no_worker_message(zone))
+                raise NoWorkerError(_no_worker_message(zone))
             if result.cancelled():
                 raise TaskLostError("the Dask scheduler has stopped")
             if result.exception():
@@ -111,7 +110,7 @@ class DaskWorkers:
         while True:
             failed_checks = 0 if await self._has_worker(zone) else failed_checks + 1
             if failed_checks == 1:
-                self._note(f"{no_worker_message(zone)}: waiting up to {format_duration(DASK_WORKER_WAIT_S)} for one")
+                self._note(f"{_no_worker_message(zone)}: waiting up to {format_duration(DASK_WORKER_WAIT_S)} for one")
             if failed_checks > _CHECKS_PER_WAIT:
                 return
             await asyncio.sleep(DASK_WORKER_WAIT_S / _CHECKS_PER_WAIT)
@@ -187,3 +186,9 @@ class _BytesUnpickler(pickle.Unpickler):
 def restricted_loads(data: bytes, *, buffers: Any = ()) -> Any:
     """Unpickle plain data only, as a replacement for Dask's `loads`. Raises TypeError for any class except `bytes`."""
     return _BytesUnpickler(io.BytesIO(data), buffers=buffers).load()
+
+
+def _no_worker_message(zone: str) -> str:
+    if zone:
+        return f"there is no Dask worker with the resource {zone}"
+    return "there is no Dask worker"

@@ -25,6 +25,7 @@ from orchestrator.core.report.fleet import (
     ClusterVerdict,
     FleetAction,
     FleetResult,
+    NoWorkerResult,
     junit_xml,
     lacked_worker,
     sort_worst_last,
@@ -39,7 +40,7 @@ from orchestrator.errors import (
     suggest_external,
     suggest_retry,
 )
-from orchestrator.ports import Executor, Reporter, TaskLostError
+from orchestrator.ports import Executor, NoWorkerError, Reporter, TaskLostError
 
 if TYPE_CHECKING:
     from orchestrator.adapters.fleet.dask_workers import DaskWorkers
@@ -186,6 +187,7 @@ async def run_tasks(
 async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -> ClusterResult:
     """Run one task and return its result. A timeout, a lost task or an invalid response becomes a failed result."""
     error: OrchestratorError
+    result_class = ClusterResult
     try:
         require_utf8_name(task.inventory)
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
@@ -197,9 +199,12 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
         error = OrchestratorError("a Dask worker returned an invalid result: check that it runs the same version")
     except TimeoutError:
         error = UnreachableError(f"no response within {format_duration(limit_s)} for {task.inventory}")
+    except NoWorkerError as lost:
+        error = OrchestratorError(str(lost))
+        result_class = NoWorkerResult
     except TaskLostError as lost:
         error = OrchestratorError(str(lost))
-    return ClusterResult(
+    return result_class(
         cluster=Path(task.inventory).name,
         inventory=task.inventory,
         verdict=ClusterVerdict.FAILED,

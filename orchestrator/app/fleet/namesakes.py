@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.config.inventory_file import load_inventory
-from orchestrator.adapters.config.text_file import read_text
+from orchestrator.adapters.config.text_file import read_inventory_text
 from orchestrator.app.fleet.task import ClusterTask
 from orchestrator.core.inventory.fleet import FleetCluster, share_a_master
 from orchestrator.core.inventory.inventory import Inventory
@@ -42,7 +42,7 @@ def with_namesakes(chosen: Sequence[FleetCluster], whole_fleet: Sequence[FleetCl
 
 def _read_name(path: Path) -> str:
     """Take it from the usual line, because every shard reads all inventories, and 1,000 take seconds to load."""
-    line = re.search(r"^cluster: +([a-z][a-z0-9.-]*) *$", read_text(path, "inventory"), re.MULTILINE)
+    line = re.search(r"^cluster: +([a-z][a-z0-9.-]*) *$", read_inventory_text(path), re.MULTILINE)
     return line[1] if line else load_inventory(path).cluster
 
 

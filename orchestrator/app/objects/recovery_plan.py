@@ -33,7 +33,6 @@ from orchestrator.core.objects.owners import (
     with_owner_references,
 )
 from orchestrator.core.objects.recovery import (
-    BEING_DELETED_REASON,
     CRDS,
     NAMESPACES,
     VOLUMES,
@@ -208,7 +207,7 @@ class _RecoveryPlanner:
         items = await self._compare(needed, {})
         absent = {item.key for item in items if item.action is RecoveryAction.CREATE}
         self.absent_namespaces = {key.name for key in absent if key.resource == NAMESPACES}
-        leaving = {item.key for item in items if item.reason == BEING_DELETED_REASON}
+        leaving = {item.key for item in items if item.is_terminating}
         return [item for item in items if item.key in {*absent, *leaving, *requested}]
 
     async def _with_prerequisites(self, items: list[RecoveryItem]) -> list[RecoveryItem]:

@@ -43,7 +43,7 @@ async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> 
     findings = (*plan.findings, *outage.findings, *wals.findings)
     lost = list(plan.lost)
     if isinstance(further_loss, str):  # otherwise the plan already says that the amount is unknown
-        lost.insert(1, further_loss)
+        lost.insert(1, further_loss)  # below the main loss, which it quantifies
     if checked.source.salvage_losses and outage.unused_copies:  # a salvage measures its loss within one history
         lost.insert(0, f"any write that only {join_names(outage.unused_copies)} has")
     return plan.model_copy(update={"findings": findings, "wal_hint": wals.wal_hint, "lost": tuple(lost)})

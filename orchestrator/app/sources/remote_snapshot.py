@@ -30,7 +30,7 @@ from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.text import format_size
 from orchestrator.etcd.live import KeyConsumer
-from orchestrator.etcd.snapshot import SAVE_AGAIN, SnapshotError, SnapshotFacts
+from orchestrator.etcd.snapshot import SnapshotError, SnapshotFacts, SnapshotFault
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import HostReadError, Remote
 
@@ -173,6 +173,7 @@ def verify_download(part: Path, *consumers: KeyConsumer) -> SnapshotFacts:
     try:
         facts = open_snapshot(part, reader, *consumers).facts
     except SnapshotError as error:
-        # A new snapshot has no other copy to suggest.
-        raise SnapshotJobError(error.reason if error.remedy == SAVE_AGAIN else error.without_path) from error
+        if error.fault is SnapshotFault.UNHASHED:
+            raise SnapshotJobError(error.without_path) from error
+        raise SnapshotJobError(error.reason) from error  # a new snapshot has no other copy to suggest
     return facts.model_copy(update=reader.result().cluster_facts)

@@ -54,7 +54,7 @@ def _compare(key: ObjectKey, value: Mapping[str, Json], live: Mapping[str, Json]
     desired = manifest_for_apply(with_live_scheduler(value, live))
     metadata = live["metadata"]
     if metadata.get("deletionTimestamp"):
-        return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON)
+        return RecoveryItem(key, RecoveryAction.CONFLICT, BEING_DELETED_REASON, is_terminating=True)
     changed_paths = tuple(change.path for change in diff_fields(desired, manifest_for_apply(live)))
     if not changed_paths:
         return RecoveryItem(key, RecoveryAction.SAME)

@@ -81,6 +81,7 @@ class RecoveryItem:
         changed_fields: The paths of the fields whose written value differs from the value in the snapshot.
         is_waiting: Whether the object can be written but will not work yet, such as a PVC whose volume is gone.
         has_lost_volume: Whether it is a PVC whose PV was deleted with its data.
+        is_terminating: Whether the live object is being deleted.
         was_encrypted: Whether the object was encrypted at rest in the snapshot.
         pvc_to_bind: For a PV, the live PVC that must become Bound once the PV is written.
         volumes_to_retain: For a displaced PVC that can be bound to its old PV again, those of its two PVs whose
@@ -101,6 +102,7 @@ class RecoveryItem:
     changed_fields: tuple[str, ...] = ()
     is_waiting: bool = False
     has_lost_volume: bool = False
+    is_terminating: bool = False
     was_encrypted: bool = False
     pvc_to_bind: ObjectKey | None = None
     volumes_to_retain: tuple[str, ...] | None = None

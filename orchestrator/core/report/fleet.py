@@ -62,6 +62,10 @@ class ClusterResult(Frozen):
     next: str = ""
 
 
+class NoWorkerResult(ClusterResult):
+    """The result for a cluster that was not examined, because no Dask worker could take it."""
+
+
 class FleetDocument(Document):
     """The results for all clusters, worst last."""
 
@@ -111,12 +115,8 @@ def sort_worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ..
     )
 
 
-def no_worker_message(zone: str) -> str:
-    return "there is no Dask worker" + (f" with the resource {zone}" if zone else "")
-
-
 def lacked_worker(result: ClusterResult) -> bool:
-    return result.verdict is ClusterVerdict.FAILED and result.what.startswith(no_worker_message(""))
+    return isinstance(result, NoWorkerResult)
 
 
 def fleet_rows(results: Sequence[ClusterResult]) -> Iterator[tuple[str, ...]]:
