@@ -52,14 +52,24 @@ if [ -n "$problem" ]; then
     exit 0
 fi
 
-# A watch from the newest revision delivers only future writes.
 leases=/apis/coordination.k8s.io/v1/namespaces
+# watch_leases REVISION: runs in the background. It passes a TERM on to curl, because a query ends only with its last
+# process, and would otherwise wait for the watch's timeout.
+watch_leases() {
+    curl() {
+        (exec curl "$@") &
+        trap 'kill $! 2>/dev/null; exit 1' TERM
+        wait $!
+    }
+    api_request "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$1" \
+        --no-buffer --max-time "$((seconds + 5))"
+}
+# A watch from the newest revision delivers only future writes.
 : >"$folder/events"
 if [ "$seconds" != 0 ]; then
     from=$(get_table "$leases/kube-node-lease/leases?limit=1&includeObject=None" |
         grep -o '"resourceVersion": *"[0-9]*"' | head -n 1 | tr -dc 0-9)
-    api_request "$leases/kube-node-lease/leases?watch=1&timeoutSeconds=$seconds&resourceVersion=$from" \
-        --no-buffer --max-time "$((seconds + 5))" >"$folder/events" &
+    watch_leases "$from" >"$folder/events" &
     watcher=$!
 fi
 group=/ # the previous resource's group; no real group is `/`

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import json
 import shutil
 import ssl
@@ -106,7 +107,8 @@ class ApiHandler(BaseHTTPRequestHandler):
             self.wfile.write(json.dumps(event, separators=(",", ":")).encode() + b"\n")
         self.wfile.flush()
         if self.behavior.holds_watches:
-            time.sleep(4)
+            with contextlib.suppress(OSError):
+                self.rfile.read()  # until the client hangs up
 
     def _send(self, status: int, body: str | dict[str, Any]) -> None:
         self.send_response(status)
