@@ -1,4 +1,4 @@
-r"""Read single fields of a stored Kubernetes object, in Protocol Buffers, JSON or CBOR, and remove its deletion mark.
+r"""Read single fields of a stored Kubernetes object, in Protocol Buffers, JSON or CBOR.
 
 The API server stores a built-in kind as ``k8s\0`` followed by an envelope (runtime.Unknown), which names the kind and
 contains the object. Custom resources are JSON or CBOR. With `--storage-media-type=application/json`, built-in kinds are
@@ -15,6 +15,7 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 import cbor2
+from pydantic_core import from_json
 
 from orchestrator.etcd import wire
 
@@ -60,7 +61,7 @@ def read_document(value: bytes) -> dict[str, Any]:
     if value.startswith(CBOR_PREFIX):
         return read_cbor(value)
     try:
-        decoded = json.loads(value)
+        decoded = read_json(value)
     except RecursionError as error:
         raise ObjectError("the object is nested too deeply") from error
     except ValueError as error:
@@ -68,6 +69,14 @@ def read_document(value: bytes) -> dict[str, Any]:
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
     return decoded
+
+
+def read_json(text: bytes) -> Any:
+    """Do what ``json.loads`` does, about twice as fast. Raises ValueError or RecursionError."""
+    try:
+        return from_json(text)
+    except ValueError:  # it also refuses more than 200 levels, and half a surrogate pair
+        return json.loads(text)
 
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
@@ -201,53 +210,9 @@ def _nested(message: memoryview, number: int) -> memoryview:
         raise ObjectError(f"the object is damaged: {error}") from error
 
 
-_DELETION_TIMESTAMP, _GRACE_PERIOD = Field(9, "deletionTimestamp"), Field(10, "deletionGracePeriodSeconds")
-
-
 Decrypt = Callable[[bytes, bytes], bytes]
 """A function of a stored value and its etcd key. It returns the plaintext, or the value itself if it has no key."""
 
 
 def without_keys(value: bytes, _etcd_key: bytes) -> bytes:
     return value
-
-
-def is_being_deleted(value: bytes) -> bool:
-    """Return whether a stored object has a deletion timestamp. Return False if the object cannot be decoded."""
-    try:
-        metadata = get_message(open_object(value), METADATA)
-        if isinstance(metadata, dict):
-            return bool(metadata.get(_DELETION_TIMESTAMP.name))
-        return bool(get_message(metadata, _DELETION_TIMESTAMP))
-    except ObjectError:
-        return False
-
-
-def without_deletion_mark(value: bytes) -> bytes:
-    """Return a stored object without its deletion timestamp and grace period. CBOR is returned as JSON.
-
-    ``value`` must satisfy ``is_being_deleted``.
-    """
-    stored = open_object(value)
-    if isinstance(stored, dict):
-        for mark in (_DELETION_TIMESTAMP, _GRACE_PERIOD):
-            stored["metadata"].pop(mark.name, None)
-        return json.dumps(stored).encode()
-    marks = (_DELETION_TIMESTAMP.number, _GRACE_PERIOD.number)
-    metadata = wire.encode(*(field for field in wire.fields(wire.nested(stored, 1)) if field[0] not in marks))
-    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, _replace_field(stored, METADATA.number, metadata))
-
-
-def with_empty_spec(value: bytes) -> bytes:
-    """Return a protobuf value whose kind has a spec, with nothing in that. Raises ``ObjectError``."""
-    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    try:
-        emptied = _replace_field(wire.nested(envelope, _RAW), SPEC.number, b"")
-    except wire.WireError as error:
-        raise ObjectError(f"the object is damaged: {error}") from error
-    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, emptied)
-
-
-def _replace_field(message: memoryview, number: int, content: bytes) -> bytes:
-    return wire.encode(*((field, content if field == number else value) for field, value in wire.fields(message)))

@@ -6,13 +6,12 @@ decodes the object.
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
-from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.outlines import Outline, as_mapping, read_outline
+from orchestrator.kubernetes.fields import ObjectError, read_json
+from orchestrator.kubernetes.outlines import Outline, as_mapping, cached_by_view, read_outline
 
 Json = Any
 
@@ -20,7 +19,7 @@ Json = Any
 def read_metadata(value: bytes) -> dict[str, Json]:
     """Return those fields of a protobuf value, as JSON has them. Raises ObjectError.
 
-    The caller must not change the result, because objects share their `fieldsV1`.
+    The caller must not change the result, because objects share its parts.
     """
     metadata = read_outline("Authorship", value, checks_text=True).metadata
     try:
@@ -29,14 +28,24 @@ def read_metadata(value: bytes) -> dict[str, Json]:
             "uid": metadata.uid,
             "creationTimestamp": _time(metadata.creationTimestamp.seconds),
             "deletionTimestamp": _time(metadata.deletionTimestamp.seconds),
-            "labels": as_mapping(metadata.labels[:]),
-            "annotations": as_mapping(metadata.annotations[:]),
-            "ownerReferences": [_owner(owner) for owner in metadata.ownerReferences[:]],
-            "managedFields": [_manager(entry) for entry in metadata.managedFields[:]],
         }
+        for name in fields:
+            metadata.ClearField(name)
+        fields |= _shared_fields(metadata)
     except (ValueError, OverflowError, OSError, RecursionError) as error:
         raise ObjectError("the object is damaged") from error
     return {name: field for name, field in fields.items() if field}
+
+
+@partial(cached_by_view, size=64)
+def _shared_fields(metadata: Outline) -> dict[str, Json]:
+    """Return the fields that are the same in the pods of a workload, and in most writes of one object."""
+    return {
+        "labels": as_mapping(metadata.labels[:]),
+        "annotations": as_mapping(metadata.annotations[:]),
+        "ownerReferences": [_owner(owner) for owner in metadata.ownerReferences[:]],
+        "managedFields": [_manager(entry) for entry in metadata.managedFields[:]],
+    }
 
 
 def _owner(owner: Outline) -> dict[str, Json]:
@@ -61,7 +70,7 @@ def _manager(entry: Outline) -> dict[str, Json]:
 
 @lru_cache(maxsize=64)
 def _field_set(raw: bytes) -> Json:
-    return json.loads(raw) if raw else None
+    return read_json(raw) if raw else None
 
 
 @lru_cache(maxsize=256)

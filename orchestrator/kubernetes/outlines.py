@@ -335,8 +335,12 @@ _ENVELOPES = {f"Stored{kind}": f"2 raw {kind}" for kind in (*KINDS.values(), *OT
 _ANY_KIND = {
     "StoredAnyKind": "1 typeMeta bytes, 2 raw AnyKind",
     "AnyKind": "1 metadata RawMeta, 2 spec bytes",
-    "RawMeta": "5 uid bytes, 9 deletionTimestamp bytes, 13 ownerReferences []RawOwner, 17 managedFields bytes",
+    "RawMeta": "5 uid bytes, 9 deletionTimestamp bytes, 13 ownerReferences []RawOwner, 17 managedFields []bytes",
     "RawOwner": "4 uid bytes",
+    # Unknown fields are encoded after the known ones. With only these, an object keeps the order of its fields.
+    "StoredDeleted": "1 typeMeta bytes, 2 raw Deleted",
+    "Deleted": "1 metadata DeletionMark",
+    "DeletionMark": "9 deletionTimestamp bytes, 10 deletionGracePeriodSeconds int64",
 }
 _CLASSES = message_classes(_MESSAGES | _ENVELOPES | _ANY_KIND)
 
@@ -344,7 +348,7 @@ _CLASSES = message_classes(_MESSAGES | _ENVELOPES | _ANY_KIND)
 def read_outline(kind: str, value: bytes, *, checks_text: bool = False) -> Outline:
     """Decode a stored value. Raises ObjectError if it is encrypted or damaged."""
     if value.startswith(PROTOBUF_PREFIX):
-        return _read_envelope(kind, value, _checking_classes() if checks_text else _CLASSES).raw
+        return read_envelope(kind, value, checks_text=checks_text).raw
     outline = _CLASSES[kind]()
     document = read_document(value)
     try:
@@ -356,15 +360,28 @@ def read_outline(kind: str, value: bytes, *, checks_text: bool = False) -> Outli
 
 def read_any_kind(value: bytes) -> Outline:
     """Return the envelope of a protobuf value, with its type and its spec left as bytes. Raises ObjectError."""
-    return _read_envelope("AnyKind", value, _CLASSES)
+    return read_envelope("AnyKind", value)
+
+
+def read_envelope(kind: str, value: bytes, *, checks_text: bool = False) -> Outline:
+    """Decode a protobuf value. Its outline is the field `raw`. Raises ObjectError."""
+    classes = _checking_classes() if checks_text else _CLASSES
+    try:
+        return classes[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
+    except (DecodeError, UnicodeDecodeError) as error:
+        raise ObjectError("the object is damaged") from error
+
+
+def as_stored(envelope: Outline) -> bytes:
+    return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
 
 
 def patch_object(kind: str, value: bytes, patch: Patch) -> bytes:
     """Return a stored value with other fields of its outline. CBOR is returned as JSON. Raises ObjectError."""
     if value.startswith(PROTOBUF_PREFIX):
-        envelope = _read_envelope(kind, value, _CLASSES)
+        envelope = read_envelope(kind, value)
         _merge_into_outline(envelope.raw, patch)
-        return PROTOBUF_PREFIX + bytes(envelope.SerializeToString(deterministic=True))
+        return as_stored(envelope)
     return json.dumps(_merge_documents(read_document(value), patch)).encode()
 
 
@@ -388,10 +405,10 @@ def as_document(outline: Outline) -> dict[str, Any]:
     return document
 
 
-def cached_by_view(function: Callable[[Outline], _T]) -> Callable[[Outline], _T]:
+def cached_by_view(function: Callable[[Outline], _T], size: int = 4096) -> Callable[[Outline], _T]:
     """Cache by the fields that a view has, which a workload's pods share. The argument loses its other fields."""
 
-    @lru_cache(maxsize=4096)
+    @lru_cache(maxsize=size)
     def decoding(message_class: Outline, fields: bytes) -> _T:
         return function(message_class.FromString(fields))
 
@@ -442,13 +459,6 @@ def true_conditions(outline: Outline) -> set[str]:
 @cache
 def _checking_classes() -> Mapping[str, Any]:
     return message_classes(_MESSAGES | _ENVELOPES, checks_text=True)
-
-
-def _read_envelope(kind: str, value: bytes, classes: Mapping[str, Any]) -> Outline:
-    try:
-        return classes[f"Stored{kind}"].FromString(value[len(PROTOBUF_PREFIX) :])
-    except (DecodeError, UnicodeDecodeError) as error:
-        raise ObjectError("the object is damaged") from error
 
 
 def _merge_into_outline(outline: Outline, document: Patch) -> None:

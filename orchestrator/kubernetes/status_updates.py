@@ -5,11 +5,15 @@ Apart from Leases and Events, most of a cluster's writes are such updates.
 
 from __future__ import annotations
 
-from typing import Any, NamedTuple
+from functools import lru_cache
+from typing import NamedTuple
 
-from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_type_name, with_empty_spec
-from orchestrator.kubernetes.outlines import Outline, read_any_kind
+from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_type_name
+from orchestrator.kubernetes.outlines import as_stored, read_any_kind
 from orchestrator.kubernetes.schema import Schema
+
+RECENT_VALUES = 32
+"""The value that a write replaces was often decoded a moment ago, as the result of the write before it."""
 
 
 class Identity(NamedTuple):
@@ -19,46 +23,56 @@ class Identity(NamedTuple):
     owners: tuple[str, ...]
 
 
+class _Parts(NamedTuple):
+    """The parts of a protobuf value that a status update leaves alone. ``metadata`` lacks the field managers."""
+
+    type_name: str
+    metadata: bytes
+    spec: bytes
+    identity: Identity
+    is_being_deleted: bool
+
+
 def read_status_update(old: bytes, new: bytes, schema: Schema) -> Identity | None:
     """Return the object's identity if the values certainly differ only in their status and their field managers.
 
     Return None for an object that is being deleted.
     """
-    envelopes = _read_if_same_spec(old, new, schema)
-    if envelopes is None:
+    before = _read_parts(old)
+    if before is None or before.is_being_deleted or before.type_name not in schema.kinds_with_spec_and_status:
         return None
-    before, after = envelopes
-    metadata = after.raw.metadata
-    if metadata.deletionTimestamp or _encode(before.raw.metadata) != _encode(metadata):
-        return None
-    owners = [owner.uid.decode("utf-8", "replace") for owner in metadata.ownerReferences[:]]
-    return Identity(metadata.uid.decode("utf-8", "replace"), tuple(owners))
+    return before.identity if before == _read_parts(new) else None
 
 
 def without_same_spec(old: bytes, new: bytes, schema: Schema) -> tuple[bytes, bytes]:
     """Empty a spec that an update has not changed. It is most of the object, and tells nothing about the update."""
-    if _read_if_same_spec(old, new, schema) is None:
+    before = _read_parts(old)
+    after = _read_parts(new)
+    if before is None or after is None or before.type_name not in schema.kinds_with_spec_and_status:
         return old, new
-    try:
-        return with_empty_spec(old), with_empty_spec(new)
-    except ObjectError:
+    if before.type_name != after.type_name or before.spec != after.spec:
         return old, new
+    return _with_empty_spec(old), _with_empty_spec(new)
 
 
-def _read_if_same_spec(old: bytes, new: bytes, schema: Schema) -> tuple[Outline, Outline] | None:
-    if not (old.startswith(PROTOBUF_PREFIX) and new.startswith(PROTOBUF_PREFIX)):
+@lru_cache(maxsize=RECENT_VALUES)
+def _read_parts(value: bytes) -> _Parts | None:
+    if not value.startswith(PROTOBUF_PREFIX):
         return None
     try:
-        before = read_any_kind(old)
-        after = read_any_kind(new)
-        if before.typeMeta != after.typeMeta or read_type_name(after.typeMeta) not in schema.kinds_with_spec_and_status:
-            return None
+        envelope = read_any_kind(value)
+        type_name = read_type_name(envelope.typeMeta)
     except ObjectError:
         return None
-    return (before, after) if before.raw.spec == after.raw.spec else None
+    outline = envelope.raw
+    metadata = outline.metadata
+    owners = [owner.uid.decode("utf-8", "replace") for owner in metadata.ownerReferences[:]]
+    identity = Identity(metadata.uid.decode("utf-8", "replace"), tuple(owners))
+    metadata.ClearField("managedFields")  # an outline keeps its unknown fields, so all others are compared
+    return _Parts(type_name, metadata.SerializeToString(), outline.spec, identity, bool(metadata.deletionTimestamp))
 
 
-def _encode(metadata: Outline) -> Any:
-    """Encode all but the field managers. An outline keeps its unknown fields, so those are compared too."""
-    metadata.ClearField("managedFields")
-    return metadata.SerializeToString()
+def _with_empty_spec(value: bytes) -> bytes:
+    envelope = read_any_kind(value)
+    envelope.raw.spec = b""
+    return as_stored(envelope)

@@ -9,7 +9,8 @@ from enum import StrEnum
 
 from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.replay.timeline import find_resource
-from orchestrator.kubernetes.fields import Decrypt, is_being_deleted, without_keys
+from orchestrator.kubernetes.deletion import is_being_deleted
+from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, parse_key
 
 NAMESPACES = "namespaces"

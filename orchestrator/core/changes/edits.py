@@ -14,25 +14,15 @@ from orchestrator.core.changes.inference import LoggedWrite
 from orchestrator.core.changes.origin import DISPOSABLE, AuthorKind, content, find_origin, metadata_texts, owners_of
 from orchestrator.core.objects.authors import Author, find_author, time_within
 from orchestrator.core.objects.derived import USUALLY_DERIVED
-from orchestrator.kubernetes.fields import (
-    ENCRYPTED_PREFIX,
-    PROTOBUF_PREFIX,
-    Decrypt,
-    ObjectError,
-    is_being_deleted,
-    without_deletion_mark,
-    without_keys,
-)
+from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
+from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, PROTOBUF_PREFIX, Decrypt, ObjectError, without_keys
 from orchestrator.kubernetes.metadata import read_metadata
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 from orchestrator.kubernetes.schema import Schema
-from orchestrator.kubernetes.status_updates import read_status_update, without_same_spec
+from orchestrator.kubernetes.status_updates import RECENT_VALUES, read_status_update, without_same_spec
 
 Json = Any
 Object = Mapping[str, Json]
-
-_RECENT_VALUES = 32
-"""The value that a write replaces was often decoded a moment ago, as the result of the write before it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +110,7 @@ def find_edits(
     """
     values: dict[bytes, bytes | None] = dict(earlier)
     key_of = lru_cache(maxsize=1 << 14)(partial(parse_key, prefix))  # few objects get most of the writes
-    read = lru_cache(maxsize=_RECENT_VALUES)(partial(reader.read, shares_parts=True))
+    read = lru_cache(maxsize=RECENT_VALUES)(partial(reader.read, shares_parts=True))
     doubtful: dict[tuple[bytes, int], bytes | None] = {}
     for write in writes:
         if write.is_doubtful:
@@ -160,7 +150,7 @@ def _describe(
     if write.value is None or (after["metadata"].get("deletionTimestamp") if after else is_being_deleted(plain)):
         edit.verb = ChangeVerb.DELETED if write.value is None else ChangeVerb.DELETING
         edit.is_substantial = not (before and before["metadata"].get("deletionTimestamp"))
-        if old is None and plain:  # the write that sets the deletion timestamp has the whole object
+        if old is None and plain and is_being_deleted(plain):  # the write that sets the mark has the whole object
             edit.old = without_deletion_mark(plain)
     else:
         if write.is_creation or (old is None and _is_new(after, write)):

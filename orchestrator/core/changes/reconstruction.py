@@ -21,7 +21,8 @@ from orchestrator.etcd import keyspace, wire
 from orchestrator.etcd.bbolt_writer import Pair
 from orchestrator.etcd.history import KeyVersion, decode_version, revision_key, split_entry
 from orchestrator.etcd.snapshot import ParsedSnapshot
-from orchestrator.kubernetes.fields import Decrypt, is_being_deleted, without_deletion_mark, without_keys
+from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
+from orchestrator.kubernetes.fields import Decrypt, without_keys
 from orchestrator.kubernetes.registry import ObjectKey, parse_key
 
 Value = bytes | memoryview

@@ -20,7 +20,8 @@ from orchestrator.core.replay.clocks import MAX_PAUSE_S, Renewals
 from orchestrator.core.replay.point import BeforeDeletion
 from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_command, suggest_point
-from orchestrator.kubernetes.fields import ObjectError, encryption_key_name, is_being_deleted
+from orchestrator.kubernetes.deletion import is_being_deleted
+from orchestrator.kubernetes.fields import ObjectError, encryption_key_name
 from orchestrator.kubernetes.nodes import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
 

@@ -6,7 +6,8 @@ import cbor2
 import pytest
 
 from harness.wal import sample_object
-from orchestrator.kubernetes.fields import CBOR_PREFIX, is_being_deleted, without_deletion_mark
+from orchestrator.kubernetes.deletion import is_being_deleted, without_deletion_mark
+from orchestrator.kubernetes.fields import CBOR_PREFIX
 
 MARKED = {"metadata": {"name": "a", "deletionTimestamp": "2030-01-31T14:00:00Z", "deletionGracePeriodSeconds": 0}}
 
