@@ -6,11 +6,15 @@ JSON too. Values that are encrypted at rest start with ``k8s:enc:``.
 
 A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
 Malformed bytes raise ``ObjectError``.
+
+The getters are for the few objects that `snapshot verify` reads, which is too short a command to load the `protobuf`
+package. Any other reader uses `outlines`.
 """
 
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
 
@@ -52,6 +56,20 @@ def open_object(value: bytes) -> Message:
     if value.startswith(PROTOBUF_PREFIX):
         return _nested(memoryview(value)[len(PROTOBUF_PREFIX) :], _RAW)
     return read_document(value)
+
+
+def open_kind(value: bytes, api_version: str, kind: str) -> Message:
+    """Return the object's top-level message. Raises ``ObjectError`` if the object is of another kind."""
+    message: Message
+    if value.startswith(PROTOBUF_PREFIX):
+        wanted = f"{api_version} {kind}"
+        got, message = open_envelope(value)
+    else:
+        message = open_object(value)
+        wanted, got = kind, get_text(message, KIND) or "another value"
+    if got != wanted:
+        raise ObjectError(f"expected {wanted}, got {got}")
+    return message
 
 
 def read_document(value: bytes) -> dict[str, Any]:
@@ -170,6 +188,18 @@ def get_texts(message: Message, field: Field) -> tuple[str, ...]:
     return tuple(_as_text(value, field) for value in _repeated(message, field))
 
 
+def read_creation_time(value: bytes) -> datetime | None:
+    """Return when an object of any kind was created. Raises ``ObjectError``."""
+    return get_time(get_message(open_object(value), METADATA), Field(8, "creationTimestamp"))
+
+
+def get_time(message: Message, field: Field) -> datetime | None:
+    """Return a time field; None if it is missing. Raises ``ObjectError``."""
+    if isinstance(message, memoryview):
+        return _micro_time(get_message(message, field))
+    return _timestamp(get_text(message, field))
+
+
 def encryption_key_name(value: bytes) -> tuple[str, str] | None:
     """Return the provider and key name of an encrypted value (``k8s:enc:PROVIDER:VERSION:KEY:...``), or None.
 
@@ -201,6 +231,32 @@ def _as_text(value: object, field: Field) -> str:
     if not isinstance(value, str):
         raise ObjectError(f"{field.name} is not text")
     return value.encode("utf-8", "replace").decode()  # JSON can contain half a surrogate pair, which is not valid text
+
+
+def _micro_time(message: Message) -> datetime | None:
+    """Read a MicroTime, whose fields are seconds since 1970 (1) and nanoseconds (2). Raises ``ObjectError``."""
+    if not message or not isinstance(message, memoryview):
+        return None
+    try:
+        return wire.timestamp(message)
+    except wire.WireError as error:
+        raise ObjectError(f"the object is damaged: {error}") from error
+    except OverflowError as error:
+        raise ObjectError(f"the time {wire.integer(message, 1)} s after 1970 is out of range") from error
+
+
+def _timestamp(text: str) -> datetime | None:
+    """Parse a JSON timestamp, or return None if it is empty. Raises ``ObjectError`` if invalid or without a zone."""
+    if not text:
+        return None
+    try:
+        moment = datetime.fromisoformat(text)
+        moment_utc = moment.astimezone(UTC)
+    except (ValueError, OverflowError) as error:
+        raise ObjectError(f"lease renewTime {text!r} is not a timestamp") from error
+    if moment.tzinfo is None:
+        raise ObjectError(f"lease renewTime {text!r} has no time zone")
+    return moment_utc
 
 
 def _nested(message: memoryview, number: int) -> memoryview:
