@@ -30,7 +30,7 @@ from orchestrator.kubernetes.fields import (
     get_texts,
     open_object,
 )
-from orchestrator.kubernetes.nodes import read_lease
+from orchestrator.kubernetes.leases import read_lease
 from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, parse_key
 from orchestrator.kubernetes.volumes import Pvc, Volume, read_pvc, read_volume
 

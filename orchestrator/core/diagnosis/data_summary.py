@@ -14,9 +14,15 @@ from orchestrator.etcd import wire
 from orchestrator.etcd.live import read_value
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import ContentsReader
-from orchestrator.kubernetes.fields import METADATA, PROTOBUF_PREFIX, SPEC, ObjectError, open_envelope
+from orchestrator.kubernetes.fields import (
+    METADATA,
+    PROTOBUF_PREFIX,
+    SPEC,
+    ObjectError,
+    open_envelope,
+    read_creation_time,
+)
 from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION
-from orchestrator.kubernetes.nodes import read_creation_time
 
 _SELF_RENEWING = (
     "events/",

@@ -26,8 +26,7 @@ from orchestrator.etcd.members import (
     parse_versions,
 )
 from orchestrator.kubernetes.contents import read_uid
-from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.nodes import read_creation_time
+from orchestrator.kubernetes.fields import ObjectError, read_creation_time
 
 _AUTH_ERRORS = ("user name is empty", "permission denied", "CommonName of client sending a request against gateway")
 """etcd's errors when authentication is enabled (etcd 3.5, api/v3rpc/rpctypes/error.go, server/embed/serve.go)."""

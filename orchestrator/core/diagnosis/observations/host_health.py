@@ -23,7 +23,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
 from orchestrator.etcd.members import ResponseError, parse_range
 from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.nodes import read_lease_expiry
+from orchestrator.kubernetes.leases import read_lease_expiry
 
 _MAX_LINES = 100
 _MIN_SLOW_SYNCS = 2
