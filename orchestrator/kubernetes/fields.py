@@ -48,7 +48,6 @@ class Field(NamedTuple):
 METADATA, SPEC, STATUS = Field(1, "metadata"), Field(2, "spec"), Field(3, "status")
 NAME, UID = Field(1, "name"), Field(5, "uid")  # fields of ObjectMeta
 API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # fields of TypeMeta
-_MAP_KEY = Field(1, "")
 
 
 def open_object(value: bytes) -> Message:
@@ -156,14 +155,6 @@ def get_messages(message: Message, field: Field) -> Iterator[Message]:
         if not isinstance(value, memoryview | dict):
             raise ObjectError(f"{field.name} contains something other than objects")
         yield value
-
-
-def get_map_keys(message: Message, field: Field) -> Iterator[str]:
-    """Yield the keys of a map. Raises ``ObjectError``."""
-    if isinstance(message, memoryview):
-        yield from (get_text(entry, _MAP_KEY) for entry in get_messages(message, field))
-    elif isinstance(below := get_message(message, field), dict):
-        yield from below
 
 
 def get_text(message: Message, *path: Field) -> str:

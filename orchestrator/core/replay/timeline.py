@@ -22,7 +22,7 @@ from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError, suggest_command, suggest_point
 from orchestrator.kubernetes.deletion import is_being_deleted
 from orchestrator.kubernetes.fields import ObjectError, encryption_key_name
-from orchestrator.kubernetes.nodes import read_lease
+from orchestrator.kubernetes.leases import read_lease
 from orchestrator.kubernetes.registry import ObjectKey
 
 CLOCK_KEYS = b"/leases/kube-system/"

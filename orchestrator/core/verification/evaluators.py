@@ -24,7 +24,8 @@ from orchestrator.core.verification.restored import RestoreOutput, evaluate_clus
 from orchestrator.core.verification.snapshot_hashes import has_placeholder
 from orchestrator.etcd.members import Range, ResponseError, parse_members, parse_range
 from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.nodes import read_heartbeat, read_lease, read_node
+from orchestrator.kubernetes.leases import read_lease
+from orchestrator.kubernetes.nodes import read_heartbeat_s, read_node
 
 
 def evaluate_probe(probe: Probe, outputs: Sequence[Output], *, hashed: bool = True) -> ProbeVerdict:
@@ -186,8 +187,8 @@ def _is_ready_without_lease(facts: Mapping[str, str], restarted_at_s: int) -> bo
             return False
     with suppress(ResponseError, ObjectError, LookupError):
         node = _find_node(facts)
-        heartbeat = read_heartbeat(node)
-        return read_node(node).ready == "True" and heartbeat is not None and heartbeat.timestamp() >= restarted_at_s
+        heartbeat_s = read_heartbeat_s(node)
+        return read_node(node).ready == "True" and heartbeat_s > 0 and heartbeat_s >= restarted_at_s
     return False
 
 

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from harness.kubernetes_objects import lease_bytes, node_bytes, object_bytes
 from orchestrator.kubernetes import nodes
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError
-from orchestrator.kubernetes.nodes import Lease, Node, read_lease, read_node
+from orchestrator.kubernetes.leases import Lease, read_lease
+from orchestrator.kubernetes.nodes import Node, read_node
 
 MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 
@@ -41,7 +42,7 @@ def test_lease_encoded_by_hand() -> None:
 @given(st.text(max_size=300), st.datetimes(timezones=st.just(UTC)))
 def test_lease_round_trip(name: str, moment: datetime) -> None:
     lease = read_lease(lease_bytes(name, f"{name}-kubelet", moment))
-    assert lease == nodes.Lease(name, f"{name}-kubelet", moment)
+    assert lease == Lease(name, f"{name}-kubelet", moment)
 
 
 @pytest.mark.parametrize(("ready", "status"), [(True, "True"), (False, "False")])
