@@ -5,6 +5,9 @@ from __future__ import annotations
 import gc
 import os
 
+_NEW_OBJECTS_PER_COLLECTION = 20_000
+"""Python's default is 700, with which collections take as long as the decoding of a large custom resource itself."""
+
 
 def is_completing() -> bool:
     """Return whether a shell has started this process to complete a word."""
@@ -19,4 +22,5 @@ def pause_garbage_collection() -> None:
 def resume_garbage_collection() -> None:
     """Resume collecting, but never scan the objects that already exist."""
     gc.freeze()
+    gc.set_threshold(_NEW_OBJECTS_PER_COLLECTION)
     gc.enable()
