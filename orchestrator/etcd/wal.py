@@ -29,6 +29,7 @@ MAX_RECORD_BYTES = 32 << 20
 """A greater length means a torn frame: etcd accepts requests of 1.5 MiB, and advises against more than 10 MiB."""
 _MAX_TORN_BYTES = 4096
 """A disk may have written the page after a torn one."""
+_ZEROS = bytes(1 << 16)
 METADATA, ENTRY, STATE, CRC, SNAPSHOT = 1, 2, 3, 4, 5
 """The types of records."""
 FRAME_HEADER = struct.Struct("<I3sB")
@@ -101,10 +102,22 @@ def has_data_after_tear(unread: bytearray | memoryview, pieces: Iterable[bytes])
     length = int.from_bytes(unread[:7], "little")
     skip_bytes = FRAME_BYTES + (length if length <= MAX_RECORD_BYTES else 0) + _MAX_TORN_BYTES
     for piece in chain((unread,), pieces):
-        if bytes(piece[skip_bytes:]).strip(b"\0"):
+        if length_without_zeros(memoryview(piece)[skip_bytes:]):
             return True
         skip_bytes = max(0, skip_bytes - len(piece))
     return False
+
+
+def length_without_zeros(data: memoryview) -> int:
+    """Return the length without the zeros at the end, of which a preallocated segment has up to 64 MB."""
+    end = len(data)
+    while end:
+        start = max(0, end - len(_ZEROS))
+        block = data[start:end]
+        if not _ZEROS.startswith(block):  # many times as fast as `rstrip`
+            return start + len(block.tobytes().rstrip(b"\0"))
+        end = start
+    return 0
 
 
 def read_records(segment: memoryview, offset: int) -> Iterator[Record]:

@@ -18,7 +18,7 @@ from crc32c import crc32c
 from orchestrator.etcd import wal, wire
 from orchestrator.etcd.ids import hex_id
 from orchestrator.etcd.messages import DecodeError, parse_entry, parse_state
-from orchestrator.etcd.wal import FRAME_BYTES, WalError, read_records
+from orchestrator.etcd.wal import FRAME_BYTES, WalError, length_without_zeros, read_records
 from orchestrator.reasons import reason_for
 
 NORMAL, CONF_CHANGE = 0, 1
@@ -226,13 +226,3 @@ def decode_entry(record: memoryview) -> RaftEntry:
 
 def _decode_owner(metadata: memoryview) -> WalOwner:
     return WalOwner(*(hex_id(wire.integer(metadata, number) % (1 << 64)) for number in (1, 2)))
-
-
-def length_without_zeros(data: memoryview) -> int:
-    end = len(data)
-    while end:
-        start = max(0, end - (1 << 20))
-        if kept := len(data[start:end].tobytes().rstrip(b"\0")):
-            return start + kept
-        end = start
-    return 0

@@ -14,8 +14,8 @@ from itertools import chain, islice
 from crc32c import crc32c
 
 from orchestrator.etcd import wal
-from orchestrator.etcd.wal import FRAME_BYTES, FRAME_HEADER, WalError, read_records
-from orchestrator.etcd.wal_reader import RaftEntry, WalReader, decode_entry, length_without_zeros
+from orchestrator.etcd.wal import FRAME_BYTES, FRAME_HEADER, WalError, length_without_zeros, read_records
+from orchestrator.etcd.wal_reader import RaftEntry, WalReader, decode_entry
 from orchestrator.etcd.wire import WireError
 
 _USUAL_ENTRY = re.compile(

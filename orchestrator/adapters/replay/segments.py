@@ -12,11 +12,10 @@ from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.replay.sources import TAIL_BYTES, WalPlace, WalSource, list_segments
 from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
-from orchestrator.etcd.wal import WalError
+from orchestrator.etcd.wal import WalError, length_without_zeros
 from orchestrator.etcd.wal_reader import (
     MAX_SEGMENT_BYTES,
     WalOwner,
-    length_without_zeros,
     read_last_position,
     read_owner,
 )

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, read_wal_end
+from orchestrator.etcd.wal import WalEnd, WalError, commit_frame, length_without_zeros, read_wal_end
 from tests.unit.etcd.wal_files import NAME
 
 STATE = WalEnd(term=3, index=120, committed=118, state_term=3, vote=-7)
@@ -64,3 +64,11 @@ def test_arbitrary_bytes_raise_only_wal_error(content: bytes, start: int, more: 
 def test_result_is_independent_of_chunk_boundaries() -> None:
     whole = wal_bytes(STATE, WalEnd(term=4, index=130, state_term=4))
     assert read_wal_end(NAME, (bytes([byte]) for byte in whole)) == read_wal_end(NAME, [whole])
+
+
+@pytest.mark.parametrize("data_bytes", [0, 1, 65_536, 65_537])
+@pytest.mark.parametrize("zero_bytes", [0, 1, 65_536, 200_000])
+def test_only_the_zeros_at_the_end_are_not_counted(data_bytes, zero_bytes):
+    data = b"\1".rjust(data_bytes, b"\0")[:data_bytes]
+
+    assert length_without_zeros(memoryview(data + bytes(zero_bytes))) == data_bytes
