@@ -32,6 +32,7 @@ from orchestrator.core.text import format_utc
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.history import ScratchFile
+from orchestrator.etcd.live import KeyConsumer
 from orchestrator.etcd.members import HashKv
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.etcd.wire import WireError
@@ -58,7 +59,8 @@ async def replay_snapshot(
         if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
         position = locate(replay, point, prefix, replayed.stop_reason, wal.decrypt)
-        return await write_replayed(source, replayed, position, request, real_etcd, wal, spool)
+        written, _ = await write_replayed(source, replayed, position, request, real_etcd, wal, spool)
+        return written
 
 
 async def find_end(source: ReadableSnapshot, wal: WalAccess) -> tuple[int, WalSource] | None:
@@ -82,20 +84,24 @@ async def write_replayed(
     real_etcd: RealEtcd | None,
     wal: WalAccess,
     spool: Spool,
-) -> ReadableSnapshot:
-    """Check a replay, and write the snapshot of one of its positions. Raises OrchestratorError if a check fails."""
+    *consumers: KeyConsumer,
+) -> tuple[ReadableSnapshot, ParsedSnapshot]:
+    """Check a replay, and write the snapshot of one of its positions. Raises OrchestratorError if a check fails.
+
+    Return the file, and what was read back from it. The consumers receive its keys.
+    """
     replay, sequence, path = replayed.replay, replayed.sequence, spool.part_path("replayed")
     base, point = replay.base, request.point
     checks = await check_replay(replay, sequence, wal)
     wal.reporter.note(f"writing the snapshot of revision {position.revision}")
-    writing = asyncio.to_thread(_write_and_read_back, replay, position, path, is_confirmed=bool(real_etcd))
+    writing = asyncio.to_thread(_write_and_read_back, replay, position, path, *consumers, is_confirmed=bool(real_etcd))
     if real_etcd:
-        real, facts = await asyncio.gather(
+        real, parsed = await asyncio.gather(
             real_etcd.replay(base, replayed.recorder.requests(position.raft_index), spool), writing
         )
-        checks.append(_require_same_result(real.description, real.result, facts))
+        checks.append(_require_same_result(real.description, real.result, parsed.facts))
     else:
-        facts = await writing
+        parsed = await writing
         if request.confirmation is not Confirmation.SKIP:
             detail = "replay by a real etcd: no binary of this version was found; specify one with --etcd FILE"
             checks.append(ReplayCheck(name="real-etcd", has_passed=False, detail=detail))
@@ -116,14 +122,15 @@ async def write_replayed(
         checks=tuple(checks),
         is_confirmed=bool(real_etcd),
     )
-    return ReadableSnapshot(
+    written = ReadableSnapshot(
         path,
         source.address,
-        metadata=_inherit_metadata(source, base, facts),
+        metadata=_inherit_metadata(source, base, parsed.facts),
         replay=replay_facts,
         point=str(replay_facts.revision),
-        facts=facts,
+        facts=parsed.facts,
     )
+    return written, parsed
 
 
 async def repeat_replay(
@@ -215,11 +222,12 @@ def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayReque
     return real_etcd
 
 
-def _write_and_read_back(replay: Replay, position: ReplayPosition, path: Path, *, is_confirmed: bool) -> SnapshotFacts:
-    """Write the snapshot, and return the facts that are read back from the file."""
+def _write_and_read_back(
+    replay: Replay, position: ReplayPosition, path: Path, *consumers: KeyConsumer, is_confirmed: bool
+) -> ParsedSnapshot:
     transaction = CONFIRMED_TRANSACTION if is_confirmed else UNCONFIRMED_TRANSACTION
     write_snapshot(path, snapshot_buckets(replay, position), replay.base.facts.page_size_bytes, transaction)
-    return open_snapshot(path).facts
+    return open_snapshot(path, *consumers)
 
 
 def _require_same_result(description: str, real: HashKv, written: SnapshotFacts) -> ReplayCheck:

@@ -254,14 +254,17 @@ class Search:
         point = AtRevision(replay.last_exact_revision) if replay.is_contradicted else AtEnd()
         position = locate(replay, point, b"", "")
         request = ReplayRequest(point, (), Confirmation.REQUIRED, self.etcd)
+        contents = ContentsReader()
         try:
             if (real_etcd := find_real_etcd(replay.base, self.wal, self.etcd)) is None:
                 raise RefusedError("no etcd can confirm the replay: put one on the PATH, or use `salvage --etcd FILE`")
-            written = await write_replayed(base.file, replayed, position, request, real_etcd, self.wal, spool)
+            written, parsed = await write_replayed(
+                base.file, replayed, position, request, real_etcd, self.wal, spool, contents
+            )
         except OrchestratorError as error:
             self.rejected[f"the WAL after {alone.reach.base}, to entry {position.raft_index}"] = error.message
             return alone
-        snapshot = _read(written.path)
+        snapshot = _with_cluster_facts(parsed, contents)
         last = replayed.sequence.used[-1]
         is_at_end = last.end is not None and last.end[1] == position.raft_index
         time_s = last.written_s if is_at_end else replay.clock.time_at(position.revision) or base.written_s
@@ -271,9 +274,12 @@ class Search:
         return Salvaged(base, written.path, reach, written.replay)
 
 
-def _read(path: Path, *, allow_unhashed: bool = False) -> ParsedSnapshot:
+def _read(path: Path, *, allow_unhashed: bool) -> ParsedSnapshot:
     reader = ContentsReader()
-    snapshot = open_snapshot(path, reader, allow_unhashed=allow_unhashed)
+    return _with_cluster_facts(open_snapshot(path, reader, allow_unhashed=allow_unhashed), reader)
+
+
+def _with_cluster_facts(snapshot: ParsedSnapshot, reader: ContentsReader) -> ParsedSnapshot:
     return replace(snapshot, facts=snapshot.facts.model_copy(update=reader.result().cluster_facts))
 
 
