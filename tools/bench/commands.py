@@ -60,6 +60,8 @@ def measure_on_files(files: Files, kind: str) -> Iterator[Measurement]:
 
     snapshot = files.snapshot
     yield Measurement("`restore --help`", ours("restore", "--help"))
+    yield Measurement("`version`", ours("version"))
+    yield Measurement("`schema inventory`", ours("schema", "inventory"))
     status = etcdutl("status", snapshot)
     yield Measurement("`snapshot verify`", ours("snapshot", "verify", snapshot), "`etcdutl snapshot status`", status)
     yield Measurement("`snapshot inspect`", ours("snapshot", "inspect", snapshot), "`etcdutl snapshot status`", status)

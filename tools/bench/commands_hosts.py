@@ -1,6 +1,7 @@
 """Measure the commands that need hosts, on the demo's cluster with one master and one worker.
 
-That cluster exists only inside its own namespaces, so this module starts itself there.
+That cluster exists only inside its own namespaces, so this module starts itself there. `join` is not measured:
+it needs a quorum of other masters.
 """
 
 from __future__ import annotations
@@ -9,19 +10,24 @@ import asyncio
 import os
 import pickle
 import shlex
+import shutil
 import subprocess
 import sys
 import tempfile
 import time
 from pathlib import Path
 
-from harness.laptop import PROGRAM
+import asyncssh
+import yaml
+
+from harness.laptop import PROGRAM, Laptop
 from harness.real.hosts import log_progress
-from harness.snapshots import ETCDCTL, delete_operation
+from harness.snapshots import BINARIES, ETCDCTL, delete_operation
 from tools.bench.commands_workload import Recording
 from tools.bench.usage import Measurement, ProcessUsage, measure_command
 from tools.demo import etcd, laptop
 from tools.demo.cluster import NAME, Cluster, hosts
+from tools.demo.host_files import CERTIFICATES
 from tools.demo.hosts import LAPTOP_NAMESPACES, NamespaceSite, host_path
 from tools.demo.story import LIST_ETCD, DemoScenario
 
@@ -29,6 +35,9 @@ _BUSY_SHARE = 20
 """One team in this many has had its working day since the backup."""
 _FOLDER = "/var/backups/etcd"
 _OLD_BACKUPS = 720
+_CONFIRMED = ("--confirm", NAME)
+_INVENTORY = "orchestrator.yml"
+_PAUSED_EXIT_CODE = 10
 
 
 def measure_on_hosts(recording: Recording, teams: int) -> list[Measurement]:
@@ -69,6 +78,38 @@ class _Operator:
         usage = await self.run("backup", "--to", "backups")
         self.measurements.append(Measurement("`backup`", usage, "`etcdctl snapshot save`", peer))
         await self._add_scripts("its scripts on the master", before_s)
+
+    async def measure_fleet(self) -> None:
+        """Measure a fleet of this one cluster."""
+        backups = self._cluster.laptop / "fleet-backups"
+        fleet = {"format": 1, "clusters": [{"inventories": [_INVENTORY], "backups": backups.name}]}
+        (self._cluster.laptop / "fleet.yml").write_text(yaml.safe_dump(fleet))
+        for action in ("backup", "check", "verify", "status"):
+            await self.measure(f"fleet {action}", "fleet.yml")
+        await self.measure("fleet rehearse", "fleet.yml", "--etcd", str(BINARIES))
+        shutil.rmtree(backups)  # later commands would find this backup
+
+    async def measure_put_back(self) -> None:
+        key = self._cluster.ssh / "id_ed25519"
+        public_key = asyncssh.read_private_key(key).export_public_key().decode().strip()
+        await self.run("backup", "--to", "archives", "--with-secrets", "--encrypt-to", public_key)
+        await self._cluster.run(self._master, f"rm {CERTIFICATES}/ca.crt")
+        await self.measure("put-back", "--from", "archives/", "--identity", str(key), *_CONFIRMED)
+
+    async def measure_unfinished_runs(self, *source: str) -> None:
+        """Leave a restore unfinished for each command that ends one. The pause for the volumes is during the outage."""
+        inventory = yaml.safe_load((self._cluster.laptop / _INVENTORY).read_text())
+        inventory.setdefault("policies", {})["volumes"] = "pause"
+        (self._cluster.laptop / "pausing.yml").write_text(yaml.safe_dump(inventory))
+        pausing = ("--inventory", "pausing.yml", *_CONFIRMED)
+        restore = ("restore", *source, *pausing)
+        unmeasured = Laptop(self._cluster.laptop, sudo_password=None)
+
+        await asyncio.to_thread(unmeasured.crash_at, "stage.push acting", *restore)
+        await self.measure("unlock", *pausing)
+        for name in ("abort", "resume"):
+            await asyncio.to_thread(unmeasured.json, *restore, code=_PAUSED_EXIT_CODE)
+            await self.measure(name, "--volumes-done", *pausing)
 
     async def measure_jobs(self) -> None:
         self._write_old_backups()
@@ -116,26 +157,35 @@ async def _measure(cluster: Cluster, recording: Recording, teams: int) -> list[M
     await operator.measure("init", f"root@{master.address}", "--name", NAME)
     await operator.measure_backup()
     await operator.measure("backup list", "backups")
+    await operator.measure_fleet()
     for team in range(0, teams, _BUSY_SHARE):
         await asyncio.to_thread(_write, member, dict(recording.day_of(team)))
     await operator.measure("check")
 
-    confirmed = ("--confirm", NAME)
     source = ("--snapshot", str(next(cluster.laptop.glob("backups/*.db"))), "--override", "quorum-healthy")
     await operator.measure("plan", *source)
-    await operator.measure("restore", *source, *confirmed)
+    await operator.measure("restore", *source, *_CONFIRMED)
     for name in ("status", "runs", "report"):
         await operator.measure(name)
-    await operator.measure("rollback", "--override", "quorum-healthy", *confirmed)
-    await operator.measure("finish", *confirmed)
+    await operator.measure("rollback", "--override", "quorum-healthy", *_CONFIRMED)
+    await operator.measure("finish", *_CONFIRMED)
 
     retention = ("--keep", str(2 * _OLD_BACKUPS), "--override", "schedule-room")
-    await operator.measure("backup schedule", "--wal", "--folder", _FOLDER, *retention, *confirmed)
+    await operator.measure("backup schedule", "--wal", "--folder", _FOLDER, *retention, *_CONFIRMED)
     await operator.measure_jobs()
     await operator.measure("backup status")
 
     await cluster.run(master, f"systemctl stop kublr kublr-kubelet && {LIST_ETCD} -q | xargs docker rm -f")
     await operator.measure("salvage", "--to", "salvaged.db")
+
+    # These come last, because more runs would give `salvage` more kept data to read.
+    await cluster.run(master, "systemctl start kublr kublr-kubelet")
+    await cluster.wait_healthy(cluster.masters)
+    await operator.run("plan", *source, "--out", "saved.plan")
+    await operator.measure("apply", "saved.plan", *_CONFIRMED)
+    await operator.measure_unfinished_runs(*source)
+    await operator.measure("restart-workers", *_CONFIRMED)
+    await operator.measure_put_back()
     return operator.measurements
 
 
