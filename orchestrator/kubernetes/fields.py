@@ -7,8 +7,8 @@ JSON too. Values that are encrypted at rest start with ``k8s:enc:``.
 A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
 Malformed bytes raise ``ObjectError``.
 
-The getters are for the few objects that `snapshot verify` reads, which is too short a command to load the `protobuf`
-package. Any other reader uses `outlines`.
+The getters are for short commands such as `snapshot verify`, which read few objects and do not load the `protobuf`
+package. Other readers use `outlines`.
 """
 
 import json
