@@ -89,7 +89,10 @@ def read_document(value: bytes) -> dict[str, Any]:
 
 
 def read_json(text: bytes) -> Any:
-    """Do what ``json.loads`` does, about twice as fast. Raises ValueError or RecursionError."""
+    """Do what ``json.loads`` does, but faster.
+
+    Raises ValueError if the text is not JSON. Raises RecursionError if it is nested too deeply.
+    """
     try:
         return from_json(text)
     except ValueError:  # it also refuses more than 200 levels, and half a surrogate pair
