@@ -1,4 +1,4 @@
-r"""Read single fields of a stored Kubernetes object, in Protocol Buffers, JSON or CBOR, and remove its deletion mark.
+r"""Read single fields of a stored Kubernetes object, in Protocol Buffers, JSON or CBOR.
 
 The API server stores a built-in kind as ``k8s\0`` followed by an envelope (runtime.Unknown), which names the kind and
 contains the object. Custom resources are JSON or CBOR. With `--storage-media-type=application/json`, built-in kinds are
@@ -6,15 +6,20 @@ JSON too. Values that are encrypted at rest start with ``k8s:enc:``.
 
 A field is identified by its number in ``generated.proto`` and by its name in JSON. A missing field reads as empty.
 Malformed bytes raise ``ObjectError``.
+
+The getters are for short commands such as `snapshot verify`, which read few objects and do not load the `protobuf`
+package. Other readers use `outlines`.
 """
 
 import json
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
+from datetime import UTC, datetime
 from functools import lru_cache
 from typing import Any, NamedTuple
 
 import cbor2
+from pydantic_core import from_json
 
 from orchestrator.etcd import wire
 
@@ -43,7 +48,6 @@ class Field(NamedTuple):
 METADATA, SPEC, STATUS = Field(1, "metadata"), Field(2, "spec"), Field(3, "status")
 NAME, UID = Field(1, "name"), Field(5, "uid")  # fields of ObjectMeta
 API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # fields of TypeMeta
-_MAP_KEY = Field(1, "")
 
 
 def open_object(value: bytes) -> Message:
@@ -53,6 +57,20 @@ def open_object(value: bytes) -> Message:
     return read_document(value)
 
 
+def open_kind(value: bytes, api_version: str, kind: str) -> Message:
+    """Return the object's top-level message. Raises ``ObjectError`` if the object is of another kind."""
+    message: Message
+    if value.startswith(PROTOBUF_PREFIX):
+        wanted = f"{api_version} {kind}"
+        got, message = open_envelope(value)
+    else:
+        message = open_object(value)
+        wanted, got = kind, get_text(message, KIND) or "another value"
+    if got != wanted:
+        raise ObjectError(f"expected {wanted}, got {got}")
+    return message
+
+
 def read_document(value: bytes) -> dict[str, Any]:
     """Decode a value that is stored as JSON or CBOR. Raises ``ObjectError`` if it is encrypted or malformed."""
     if encryption := encryption_key_name(value):
@@ -60,7 +78,7 @@ def read_document(value: bytes) -> dict[str, Any]:
     if value.startswith(CBOR_PREFIX):
         return read_cbor(value)
     try:
-        decoded = json.loads(value)
+        decoded = read_json(value)
     except RecursionError as error:
         raise ObjectError("the object is nested too deeply") from error
     except ValueError as error:
@@ -68,6 +86,17 @@ def read_document(value: bytes) -> dict[str, Any]:
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
     return decoded
+
+
+def read_json(text: bytes) -> Any:
+    """Do what ``json.loads`` does, but faster.
+
+    Raises ValueError if the text is not JSON. Raises RecursionError if it is nested too deeply.
+    """
+    try:
+        return from_json(text)
+    except ValueError:  # it also refuses more than 200 levels, and half a surrogate pair
+        return json.loads(text)
 
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:
@@ -131,14 +160,6 @@ def get_messages(message: Message, field: Field) -> Iterator[Message]:
         yield value
 
 
-def get_map_keys(message: Message, field: Field) -> Iterator[str]:
-    """Yield the keys of a map. Raises ``ObjectError``."""
-    if isinstance(message, memoryview):
-        yield from (get_text(entry, _MAP_KEY) for entry in get_messages(message, field))
-    elif isinstance(below := get_message(message, field), dict):
-        yield from below
-
-
 def get_text(message: Message, *path: Field) -> str:
     """Return the text at the end of the path; "" if it is missing. Raises ``ObjectError``."""
     *above, last = path
@@ -159,6 +180,18 @@ def get_number(message: Message, field: Field) -> int:
 def get_texts(message: Message, field: Field) -> tuple[str, ...]:
     """Return every text of a repeated field. Raises ``ObjectError``."""
     return tuple(_as_text(value, field) for value in _repeated(message, field))
+
+
+def read_creation_time(value: bytes) -> datetime | None:
+    """Return when an object of any kind was created. Raises ``ObjectError``."""
+    return get_time(get_message(open_object(value), METADATA), Field(8, "creationTimestamp"))
+
+
+def get_time(message: Message, field: Field) -> datetime | None:
+    """Return a time field; None if it is missing. Raises ``ObjectError``."""
+    if isinstance(message, memoryview):
+        return _micro_time(get_message(message, field))
+    return _timestamp(get_text(message, field))
 
 
 def encryption_key_name(value: bytes) -> tuple[str, str] | None:
@@ -194,14 +227,37 @@ def _as_text(value: object, field: Field) -> str:
     return value.encode("utf-8", "replace").decode()  # JSON can contain half a surrogate pair, which is not valid text
 
 
+def _micro_time(message: Message) -> datetime | None:
+    """Read a MicroTime, whose fields are seconds since 1970 (1) and nanoseconds (2). Raises ``ObjectError``."""
+    if not message or not isinstance(message, memoryview):
+        return None
+    try:
+        return wire.timestamp(message)
+    except wire.WireError as error:
+        raise ObjectError(f"the object is damaged: {error}") from error
+    except OverflowError as error:
+        raise ObjectError(f"the time {wire.integer(message, 1)} s after 1970 is out of range") from error
+
+
+def _timestamp(text: str) -> datetime | None:
+    """Parse a JSON timestamp, or return None if it is empty. Raises ``ObjectError`` if invalid or without a zone."""
+    if not text:
+        return None
+    try:
+        moment = datetime.fromisoformat(text)
+        moment_utc = moment.astimezone(UTC)
+    except (ValueError, OverflowError) as error:
+        raise ObjectError(f"lease renewTime {text!r} is not a timestamp") from error
+    if moment.tzinfo is None:
+        raise ObjectError(f"lease renewTime {text!r} has no time zone")
+    return moment_utc
+
+
 def _nested(message: memoryview, number: int) -> memoryview:
     try:
         return wire.nested(message, number)
     except wire.WireError as error:
         raise ObjectError(f"the object is damaged: {error}") from error
-
-
-_DELETION_TIMESTAMP, _GRACE_PERIOD = Field(9, "deletionTimestamp"), Field(10, "deletionGracePeriodSeconds")
 
 
 Decrypt = Callable[[bytes, bytes], bytes]
@@ -210,44 +266,3 @@ Decrypt = Callable[[bytes, bytes], bytes]
 
 def without_keys(value: bytes, _etcd_key: bytes) -> bytes:
     return value
-
-
-def is_being_deleted(value: bytes) -> bool:
-    """Return whether a stored object has a deletion timestamp. Return False if the object cannot be decoded."""
-    try:
-        metadata = get_message(open_object(value), METADATA)
-        if isinstance(metadata, dict):
-            return bool(metadata.get(_DELETION_TIMESTAMP.name))
-        return bool(get_message(metadata, _DELETION_TIMESTAMP))
-    except ObjectError:
-        return False
-
-
-def without_deletion_mark(value: bytes) -> bytes:
-    """Return a stored object without its deletion timestamp and grace period. CBOR is returned as JSON.
-
-    ``value`` must satisfy ``is_being_deleted``.
-    """
-    stored = open_object(value)
-    if isinstance(stored, dict):
-        for mark in (_DELETION_TIMESTAMP, _GRACE_PERIOD):
-            stored["metadata"].pop(mark.name, None)
-        return json.dumps(stored).encode()
-    marks = (_DELETION_TIMESTAMP.number, _GRACE_PERIOD.number)
-    metadata = wire.encode(*(field for field in wire.fields(wire.nested(stored, 1)) if field[0] not in marks))
-    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, _replace_field(stored, METADATA.number, metadata))
-
-
-def with_empty_spec(value: bytes) -> bytes:
-    """Return a protobuf value whose kind has a spec, with nothing in that. Raises ``ObjectError``."""
-    envelope = memoryview(value)[len(PROTOBUF_PREFIX) :]
-    try:
-        emptied = _replace_field(wire.nested(envelope, _RAW), SPEC.number, b"")
-    except wire.WireError as error:
-        raise ObjectError(f"the object is damaged: {error}") from error
-    return PROTOBUF_PREFIX + _replace_field(envelope, _RAW, emptied)
-
-
-def _replace_field(message: memoryview, number: int, content: bytes) -> bytes:
-    return wire.encode(*((field, content if field == number else value) for field, value in wire.fields(message)))
