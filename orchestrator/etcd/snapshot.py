@@ -125,13 +125,13 @@ class SnapshotFacts(Frozen):
     managed_by: tuple[str, ...] = ()  # `NAMESPACE/NAME` of the Cluster API clusters that own its Nodes
 
 
-def migrate_secret_keys(facts: object) -> None:
+def migrate_secret_keys(stored: object) -> None:
     """Convert stored `SnapshotFacts` in place. Release 0.1.0 recorded only the encryption keys of Secrets."""
-    if not isinstance(facts, dict):
+    if not isinstance(stored, dict):
         return
-    secret_keys = facts.pop("secret_keys", None)
-    if secret_keys and not facts.get("stored_with"):
-        facts["stored_with"] = {"secrets": secret_keys}
+    secret_keys = stored.pop("secret_keys", None)
+    if secret_keys and not stored.get("stored_with"):
+        stored["stored_with"] = {"secrets": secret_keys}
 
 
 def body_bytes(size_bytes: int) -> int:

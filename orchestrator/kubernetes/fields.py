@@ -19,7 +19,6 @@ from functools import lru_cache
 from typing import Any, NamedTuple
 
 import cbor2
-from pydantic_core import from_json
 
 from orchestrator.etcd import wire
 
@@ -78,7 +77,7 @@ def read_document(value: bytes) -> dict[str, Any]:
     if value.startswith(CBOR_PREFIX):
         return read_cbor(value)
     try:
-        decoded = read_json(value)
+        decoded = json.loads(value)
     except RecursionError as error:
         raise ObjectError("the object is nested too deeply") from error
     except ValueError as error:
@@ -86,17 +85,6 @@ def read_document(value: bytes) -> dict[str, Any]:
     if not isinstance(decoded, dict):
         raise ObjectError("the value is JSON, but not an object")
     return decoded
-
-
-def read_json(text: bytes) -> Any:
-    """Do what ``json.loads`` does, but faster.
-
-    Raises ValueError if the text is not JSON. Raises RecursionError if it is nested too deeply.
-    """
-    try:
-        return from_json(text)
-    except ValueError:  # it also refuses more than 200 levels, and half a surrogate pair
-        return json.loads(text)
 
 
 def open_envelope(value: bytes) -> tuple[str, memoryview]:

@@ -6,11 +6,12 @@ decodes the object.
 
 from __future__ import annotations
 
+import json
 from datetime import UTC, datetime
 from functools import lru_cache, partial
 from typing import Any
 
-from orchestrator.kubernetes.fields import ObjectError, read_json
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outlines import Outline, as_mapping, cached_by_view, read_outline
 
 Json = Any
@@ -70,7 +71,7 @@ def _manager(entry: Outline) -> dict[str, Json]:
 
 @lru_cache(maxsize=64)
 def _field_set(raw: bytes) -> Json:
-    return read_json(raw) if raw else None
+    return json.loads(raw) if raw else None
 
 
 @lru_cache(maxsize=256)

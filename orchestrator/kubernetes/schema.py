@@ -12,6 +12,7 @@ pkg/api/resource/quantity.go, pkg/util/intstr; in k8s.io/apiextensions-apiserver
 
 from __future__ import annotations
 
+import json
 import struct
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
@@ -27,7 +28,6 @@ from orchestrator.kubernetes.fields import (
     ObjectError,
     open_envelope,
     read_document,
-    read_json,
 )
 from orchestrator.reasons import reason_for
 
@@ -271,7 +271,7 @@ def _double(value: wire.Value | None) -> float:
 
 def _json(raw: memoryview) -> Json:
     try:
-        return read_json(bytes(raw)) if raw else None
+        return json.loads(bytes(raw)) if raw else None
     except (ValueError, RecursionError) as error:
         raise ObjectError("the object contains invalid JSON") from error
 

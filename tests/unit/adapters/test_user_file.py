@@ -7,7 +7,7 @@ from pathlib import Path
 import asyncssh
 import pytest
 
-from orchestrator.adapters.config.text_file import read_lines, read_text
+from orchestrator.adapters.config.text_file import read_inventory_text, read_lines
 from orchestrator.adapters.ssh.identities import read_key_file
 from orchestrator.adapters.stores.age import read_public_keys
 from orchestrator.adapters.user_file import read_file, read_first_line, refuse_oversized
@@ -41,7 +41,7 @@ def test_no_other_module_reads_a_file():
 @pytest.mark.parametrize(
     "read",
     [
-        *(read_text, read_lines, read_plan, describe_tool, refuse_oversized),
+        *(read_inventory_text, read_lines, read_plan, describe_tool, refuse_oversized),
         lambda path: read_local_keys(str(path)),
         lambda path: read_public_keys([str(path)]),
     ],

@@ -1,14 +1,13 @@
 """The shortcuts of `changes` read what the full decoder reads."""
 
 import contextlib
-import json
 from random import Random
 
 import pytest
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.etcd.wire import encode
-from orchestrator.kubernetes.fields import ObjectError, read_json
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.metadata import read_metadata
 from orchestrator.kubernetes.status_updates import without_same_spec
 
@@ -66,8 +65,3 @@ def test_objects_that_share_their_labels_keep_their_own_names():
     other = pod().replace(b"\x03uid", b"\x03UID")
 
     assert [read_metadata(value)["uid"] for value in (pod(), other)] == ["uid", "UID"]
-
-
-@pytest.mark.parametrize("text", [b'{"a":"\\ud800"}', b"[" * 300 + b"]" * 300, b"[1e400,1.0,-0,18446744073709551617]"])
-def test_json_is_read_as_by_the_standard_library(text):
-    assert repr(read_json(text)) == repr(json.loads(text))
