@@ -7,7 +7,7 @@ A *family* is the lists of one role whose names differ only in numbers and fille
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.core.inventory.ansible_roles import (
@@ -34,11 +34,33 @@ _PART_NAMES = {ETCD_PATTERN: "etcd", CONTROL_PLANE_PATTERN: "masters", WORKERS_P
 def read_host_lists(values: Mapping[str, object]) -> dict[str, list[DraftHost]]:
     """Return the lists of hosts by name. One that mixes roles is split, as into `vms.masters` and `vms.workers`."""
     lists: dict[str, list[DraftHost]] = {}
+    with_plain_addresses: set[str] = set()
     for output, value in values.items():
         for name, hosts in host_lists(str(output), value):
             for listed in hosts:
-                lists.setdefault(_part_name(name, listed, hosts), []).append(listed.host)
-    return lists
+                part = _part_name(name, listed, hosts)
+                lists.setdefault(part, []).append(listed.host)
+                if listed.host.address and not listed.is_login:
+                    with_plain_addresses.add(part)
+    return {name: hosts for name, hosts in lists.items() if not _is_shortcut(name, hosts, with_plain_addresses)}
+
+
+def _is_shortcut(name: str, hosts: Sequence[DraftHost], with_plain_addresses: Collection[str]) -> bool:
+    """Return whether a list has only `USER@ADDRESS` values, while another has the plain addresses of that role.
+
+    Such an output, as `master_ssh` beside `master_ips`, tells people how to log in, and often has only the first host.
+    """
+    if name in with_plain_addresses or not any(host.address for host in hosts):
+        return False
+    role, stem = _parse(name)
+    if "k8s" in stem:  # beside `k8s_masters`, `db_masters` is a database
+        with_plain_addresses = [other for other in with_plain_addresses if "k8s" in _parse(other)[1]]
+    plain_roles = set(map(_role, with_plain_addresses))
+    if role is None:
+        return bool(plain_roles)
+    if role == WORKERS_PATTERN:
+        return role in plain_roles
+    return ETCD_PATTERN in plain_roles or CONTROL_PLANE_PATTERN in plain_roles
 
 
 def with_addresses(lists: HostLists) -> HostLists:

@@ -197,3 +197,20 @@ def test_null_on_a_network_that_was_not_chosen_is_not_reported():
     masters = [{"private_ip": "10.0.0.11", "public_ip": "192.0.2.11"}, {"private_ip": "10.0.0.12", "public_ip": None}]
     draft = convert({"masters": masters}, GroupChoice(("masters.private_ip",), ()))
     assert draft.left_out == ("the output masters.public_ip: not chosen with --masters or --workers",)
+
+
+@pytest.mark.parametrize("shortcut", ["master_ssh", "etcd_ssh", "worker_ssh", "ssh"])
+def test_login_shortcut_does_not_compete_with_plain_addresses(shortcut):
+    draft = convert({"masters": MASTERS, "workers": WORKERS, shortcut: "ops@192.0.2.1"})
+    assert addresses(draft) == (list(MASTERS.values()), list(WORKERS.values()))
+
+
+@pytest.mark.parametrize("field", [{"ssh": "ops@192.0.2.1"}, {"email_address": "ops@example.com"}])
+def test_login_in_an_object_does_not_compete_with_its_address(field):
+    draft = convert({"masters": [{"ip": "10.0.0.11", **field}]}, GroupChoice(("masters",), ()))
+    assert addresses(draft) == (["10.0.0.11"], [])
+
+
+def test_plain_address_of_a_database_does_not_displace_the_masters_logins():
+    draft = convert({"k8s_masters": ["ops@10.0.0.11"], "db_master_ip": "10.9.9.9"})
+    assert addresses(draft) == (["10.0.0.11"], [])
