@@ -27,6 +27,7 @@ def test_leading_version(text, numbers):
         ("v1.31.0+k3s1", "1.31.0", 31),
         ("10.1.2.3:5000/v1.2/kube-apiserver:v1.29.4", "1.29.4", 29),
         ("mirror/v2.0.1/kube-apiserver:v1.29.4", "2.0.1", 29),
+        ("dev1.2.corp/kube-apiserver:v1.30.2", "1.30.2", 30),
         ("kubeadm.k8s.io/v1beta4", "", 0),
         ("3.5.16", "", 0),
     ],
