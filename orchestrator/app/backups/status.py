@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -126,7 +127,7 @@ def write_metrics(path: Path, text: str) -> None:
 
     Raises OrchestratorError.
     """
-    hidden_part = path.with_name(f".{path.name}.part")
+    hidden_part = path.with_name(f".{path.name}.{secrets.token_hex(4)}.part")  # two cron jobs may overlap
     try:
         # node_exporter runs as another user, and skips a file that it cannot read.
         with atomic_file(path, part=hidden_part, mode=0o644) as file:
