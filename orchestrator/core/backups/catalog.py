@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from pydantic import field_serializer
+from pydantic import field_serializer, field_validator
 
 from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
@@ -95,6 +95,12 @@ class BackupMetadata(_CommonMetadata):
     """The metadata of a backup that the `backup` command has taken and verified."""
 
     snapshot: SnapshotFacts
+
+    @field_validator("snapshot", mode="before")
+    @classmethod
+    def _migrate(cls, snapshot: object) -> object:
+        migrate_secret_keys(snapshot)
+        return snapshot
 
     @field_serializer("snapshot")
     def _record(self, snapshot: SnapshotFacts) -> RecordedSnapshot:
@@ -188,7 +194,6 @@ def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadat
     document = load_stored(text, newest=1)
     snapshot = document.get("snapshot")
     if isinstance(snapshot, dict) and "revision" in snapshot:
-        migrate_secret_keys(snapshot)
         return validate_stored(BackupMetadata, document)
     return validate_stored(ScheduledBackupMetadata, document)
 
