@@ -8,8 +8,9 @@ from dataclasses import replace
 from typing import Any
 
 from orchestrator.core.backups.host_files import HostFile
-from orchestrator.core.hosts.encryption import IDENTITY, EncryptionRule
+from orchestrator.core.hosts.encryption import EncryptionRule
 from orchestrator.distros.host_yaml import read_documents, read_mapping
+from orchestrator.kubernetes.fields import IDENTITY
 
 _KINDS = ("EncryptionConfiguration", "EncryptionConfig")  # the second up to Kubernetes 1.12
 

@@ -16,6 +16,7 @@ from orchestrator.etcd.live import MAX_VALUE_HEADER_BYTES, read_value
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.fields import (
     ENCRYPTED_PREFIX,
+    IDENTITY,
     METADATA,
     NAME,
     STATUS,
@@ -135,7 +136,7 @@ class Contents(Frozen):
         for use in self.encryption:
             plain[use.resource] -= use.objects
             keys.setdefault(use.resource, []).append(f"{use.provider} {use.key}".strip())
-        return {resource: (*names, *(("identity",) if plain[resource] > 0 else ())) for resource, names in keys.items()}
+        return {resource: (*names, *((IDENTITY,) if plain[resource] > 0 else ())) for resource, names in keys.items()}
 
     def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> "Contents":
         """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else is unchanged.

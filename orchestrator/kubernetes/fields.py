@@ -44,6 +44,8 @@ class Field(NamedTuple):
     name: str
 
 
+IDENTITY = "identity"
+"""The encryption provider that reads objects which are not encrypted."""
 METADATA, SPEC, STATUS = Field(1, "metadata"), Field(2, "spec"), Field(3, "status")
 NAME, UID = Field(1, "name"), Field(5, "uid")  # fields of ObjectMeta
 API_VERSION, KIND = Field(1, "apiVersion"), Field(2, "kind")  # fields of TypeMeta

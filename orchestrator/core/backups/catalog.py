@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING
 
 from pydantic import field_serializer, field_validator
 
-from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
@@ -25,6 +24,7 @@ from orchestrator.errors import NextStep, OrchestratorError, RefusedError, Usage
 from orchestrator.etcd.snapshot import SnapshotFacts, migrate_secret_keys
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
+from orchestrator.kubernetes.fields import IDENTITY
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
 
 if TYPE_CHECKING:

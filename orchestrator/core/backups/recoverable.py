@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.hosts.encryption import IDENTITY, replaced_keys
+from orchestrator.core.hosts.encryption import replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.kubernetes.fields import IDENTITY
 
 Listings = Mapping[str, Sequence[StoredBackup]]
 """The cluster's backups in each master's directory, by host."""

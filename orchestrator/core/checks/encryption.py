@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from orchestrator.core.hosts.encryption import IDENTITY, decryption_keys, replaced_keys
+from orchestrator.core.hosts.encryption import decryption_keys, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import join_names, printable, truncate_list
+from orchestrator.kubernetes.fields import IDENTITY
 
 
 def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:

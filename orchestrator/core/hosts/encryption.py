@@ -11,10 +11,9 @@ from itertools import zip_longest
 from typing import Protocol, TypeVar
 
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
+from orchestrator.kubernetes.fields import IDENTITY
 from orchestrator.kubernetes.registry import api_resource
 
-IDENTITY = "identity"
-"""The provider that reads objects which are not encrypted."""
 _MAX_LINES = 2000
 
 

@@ -6,12 +6,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import to_int
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.versions import Minor, minor_version, newest_version, split_version
-from orchestrator.kubernetes.fields import encryption_key_name
+from orchestrator.kubernetes.fields import IDENTITY, encryption_key_name
 from orchestrator.kubernetes.registry import parse_key
 
 SNAPSHOT_NAME = "the snapshot"

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.checks.start import check_can_start
-from orchestrator.core.hosts.encryption import IDENTITY
 from orchestrator.core.hosts.etcd_config import NO_QUOTA_BYTES
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
@@ -15,6 +14,7 @@ from orchestrator.core.settings.peers import compare_peers, describe_between
 from orchestrator.core.settings.snapshot import sorted_versions
 from orchestrator.core.settings.value import API_SERVER, host_settings
 from orchestrator.etcd.versions import minor_version
+from orchestrator.kubernetes.fields import IDENTITY
 
 
 def check_can_join(facts: HostFacts, peers: Sequence[HostFacts]) -> Iterator[Finding]:
