@@ -68,7 +68,7 @@ class Context:
             self.lab.exec(host, ["sh", "-c", undo])
 
 
-COMMANDS = ("orchestrator ", "ls -l ", "${EDITOR:-vi} +")
+COMMANDS = ("orchestrator ", "ls -l ", "${EDITOR:-vi} ")
 """The prefixes of valid `next:` lines, which must be commands. Some errors have no next step."""
 
 Words = tuple[str | Path, ...]
