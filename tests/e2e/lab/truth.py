@@ -16,7 +16,10 @@ from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.etcd.details import predict_bump
 
 STATE = "/var/lib/orchestrator"
-_ETCD_RECORDS = ("replaced", "attachments", "nodes", "node-names", "csi-nodes")
+_ETCD_RECORDS = (
+    *("replaced", "attachments", "nodes", "node-names", "csi-nodes"),
+    *("volumes", "jobs", "job-names", "cron-jobs"),
+)
 """What a run has read from etcd before it stopped. These files are compressed if the host has gzip."""
 WITHOUT_OBJECT_FILES = " ".join(f"! -name {name}" for name in (*_ETCD_RECORDS, "carried"))
 """Options of `find`. Like a copy of the database, `carried` has whole objects, and is not text."""
