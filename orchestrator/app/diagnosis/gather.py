@@ -26,7 +26,7 @@ from orchestrator.core.diagnosis import queries
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.defects import MEANINGS
-from orchestrator.core.diagnosis.file_faults import hosts_to_examine
+from orchestrator.core.diagnosis.file_faults import hosts_to_examine, lacks_admin_login
 from orchestrator.core.diagnosis.foreign_search import files_to_read, needs_foreign_backups
 from orchestrator.core.diagnosis.lost_data import find_emptied_members
 from orchestrator.core.diagnosis.observations.earlier_data import read_earlier_data
@@ -34,6 +34,7 @@ from orchestrator.core.diagnosis.observations.file_states import file_states_que
 from orchestrator.core.diagnosis.observations.host_health import read_host_health
 from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
 from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.state import ClusterState
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -135,7 +136,7 @@ async def investigate(
     }
     observations = replace(observations, symptoms=symptoms)
     if reads_files:
-        observations = await _with_file_states(cluster, observations, hosts_to_examine(observations, state))
+        observations = await _with_file_states(cluster, observations, state)
     is_etcd_healthy = len(state.serving) == len(observations.master_hosts)
     has_fault = any(service.fault for service in state.services)
     if reads_files and is_etcd_healthy and has_fault:
@@ -150,7 +151,12 @@ async def investigate(
     return observations
 
 
-async def _with_file_states(cluster: Cluster, observations: Observations, hosts: Sequence[str]) -> Observations:
+async def _with_file_states(cluster: Cluster, observations: Observations, state: ClusterState) -> Observations:
+    hosts = hosts_to_examine(observations, state)
+    if not hosts and any(map(lacks_admin_login, observations.facts.values())):
+        schedules, _ = await query_schedules(cluster)
+        observations = replace(observations, schedules=schedules)
+        hosts = hosts_to_examine(observations, state)
     scripts = {name: file_states_query(cluster.inventory.host(name), observations.facts[name]) for name in hosts}
     return replace(observations, files=await ask(cluster, scripts, read_file_states))
 

@@ -61,13 +61,26 @@ def hosts_to_examine(observations: Observations, state: ClusterState) -> list[st
     hosts = {facts.host: facts for facts in examined if facts and not is_empty(facts)}
     parts: tuple[Member | Service, ...] = (*state.members, *state.services)
     has_fault = state.file_faults or any(part.fault for part in parts)
-    return list(hosts) if has_fault or any(map(_lacks_credentials, hosts.values())) else []
+    lacks_credentials = any(_lacks_credentials(observations, facts) for facts in hosts.values())
+    return list(hosts) if has_fault or lacks_credentials else []
 
 
-def _lacks_credentials(facts: HostFacts) -> bool:
-    lacks_login = any(problem for _, problem in facts.needs.logins)
+def lacks_admin_login(facts: HostFacts) -> bool:
+    """Return whether the administrator's kubeconfig is unusable. The host tries the others only in that case."""
+    return any(problem for _, problem in facts.needs.logins)
+
+
+def _has_saved_admin_login(observations: Observations, host: Host) -> bool:
+    schedule = (observations.schedules or {}).get(host.name)
+    return schedule is not None and host.paths.kubeconfig in schedule.saved_paths
+
+
+def _lacks_credentials(observations: Observations, facts: HostFacts) -> bool:
+    host = observations.inventory.host(facts.host)
+    # Some masters never had the administrator's kubeconfig. Only a schedule's archive shows that it is lost.
+    has_lost_login = lacks_admin_login(facts) and _has_saved_admin_login(observations, host)
     lacks_kubeconfig = facts.pods and facts.kubelet.kubeconfig and not facts.kubelet.certificate
-    return lacks_login or bool(lacks_kubeconfig)
+    return has_lost_login or bool(lacks_kubeconfig)
 
 
 @dataclass(frozen=True)
@@ -130,8 +143,7 @@ class _HostFiles:
             return set()
         flags = dict(self.facts.kubelet.flags or ())
         paths = {self.facts.kubelet.kubeconfig, flags.get("config", "")}
-        schedule = (self.observations.schedules or {}).get(self.host.name)
-        if schedule and self.host.paths.kubeconfig in schedule.saved_paths:
+        if _has_saved_admin_login(self.observations, self.host):
             paths.add(self.host.paths.kubeconfig)
         return paths
 

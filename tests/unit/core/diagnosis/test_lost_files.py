@@ -4,6 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from orchestrator.core.backups.schedule_status import MasterSchedule
+from orchestrator.core.diagnosis.assembly import assemble_state
+from orchestrator.core.diagnosis.file_faults import hosts_to_examine
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
 from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
 from orchestrator.core.diagnosis.observations.host_health import DeletedMount, ReplacedFile
@@ -16,7 +19,7 @@ from orchestrator.distros import KUBEADM
 from orchestrator.distros.encryption_file import read_encryption_rules
 from tests.support.builders import PODS, altered, masters
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, rule
-from tests.support.observations import DAY_S, NOW_S, host_health
+from tests.support.observations import DAY_S, NOW_S, host_health, observations
 from tests.unit.core.diagnosis.outages import decision, diagnosis, logged
 
 PKI = "/etc/kubernetes/pki"
@@ -26,6 +29,7 @@ FLAGS = {
     "tls-cert-file": f"{PKI}/apiserver.crt",
     "tls-private-key-file": f"{PKI}/apiserver.key",
 }
+ADMIN_KUBECONFIG = "/etc/kubernetes/admin.conf"
 KEYS = f"{PKI}/encryption.yaml"
 ARCHIVES = dict.fromkeys(masters(), "latest")
 
@@ -123,3 +127,12 @@ def test_file_that_a_log_rejects_is_the_fault_and_not_only_the_manifest():
     files = {"master-1": FileStates({policy: FileOnHost(Condition.PRESENT, NOW_S - 60)}, now_s=NOW_S)}
     (fault,) = decision(facts, files=files, symptoms=symptoms, host_health=health).state.file_faults
     assert policy in fault.paths
+
+
+@pytest.mark.parametrize(("saved_paths", "is_examined"), [({ADMIN_KUBECONFIG}, True), (set(), False)])
+def test_missing_admin_kubeconfig_is_worth_a_closer_look_only_if_a_schedule_has_saved_it(saved_paths, is_examined):
+    facts = masters(quorum=True)
+    facts["master-1"] = altered(facts["master-1"], needs=StartRequirements(logins=((ADMIN_KUBECONFIG, "is missing"),)))
+    schedule = MasterSchedule("master-1", {}, saved_paths=frozenset(saved_paths))
+    observed = observations(facts, schedules={"master-1": schedule})
+    assert bool(hosts_to_examine(observed, assemble_state(observed))) is is_examined
