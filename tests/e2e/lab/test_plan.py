@@ -108,10 +108,11 @@ def assert_plan_reports_exact_data_loss(quiet: Lab, laptop: Laptop, tmp_path: Pa
     assert planned.code == 0, planned
     document = json.loads(planned.out)
     assert reported_objects(document["cost"]["resources"]) == {
-        CREATED: {object_of(key) for key in now.keys() - then.keys()},
+        CREATED: {object_of(key) for key in now.keys() - then.keys()} - {"persistentvolumes pv-new"},
         CHANGED: {object_of(key) for key in now.keys() & then.keys() if now[key] != then[key]},
         DELETED: {object_of(key) for key in then.keys() - now.keys()},
     }
+    assert document["cost"]["kept"] == 1, "the newer PV is not lost"
     dry_run = laptop.run("restore", *arguments, "--dry-run", "--diff", "--json")
     assert reported_objects(json.loads(dry_run.out)["cost"]["resources"]) == reported_objects(
         document["cost"]["resources"]
