@@ -33,6 +33,7 @@ def test_roll_forward_resumes_on_another_laptop_and_its_kept_wal_stays_a_source(
 
 def test_archived_segment_bridges_the_time_that_the_members_have_purged(fresh, laptop, tmp_path):
     inventory, first = ("-i", fresh.inventory), MASTERS[0].name
+    truth.create_kube_system(fresh)
     # /run is not on etcd's disk, so the test does not depend on this machine's free space.
     schedule = ("backup", "schedule", *inventory, "--confirm", "lab")
     scheduled = laptop.run(*schedule, "--every", "1d", "--on", "1", "--folder", "/run/lab-backups", "--wal")

@@ -34,6 +34,7 @@ def status(lab: Lab, laptop: Laptop) -> list[dict[str, Any]]:
 def test_scheduled_backup_runs_and_is_restored(fresh: Lab, laptop: Laptop, other_laptop: Laptop) -> None:
     """One laptop plans. Another applies the plan and crashes, and the first resumes."""
     lab, arguments = fresh, ("-i", fresh.inventory, "--every", "1m", "--on", "2", "--folder", "/var/backups/lab")
+    truth.create_kube_system(lab)
     assert laptop.run("backup", "status", "-i", lab.inventory, "--nagios").code == 3
     for period in ("1m", "15m", "1h", "6h", "24h", "1d"):
         lab.exec(MASTERS[0].name, ["systemd-analyze", "calendar", on_calendar(timer_period(period), 30)])
@@ -111,6 +112,7 @@ BACKUP, VERIFY = "orchestrator-backup-lab.service", "orchestrator-verify-lab.ser
 def scheduled(lab: Lab, laptop: Laptop, *options: str) -> Iterator[None]:
     """Schedule daily backups on the first master. The installation takes the first one."""
     command = ("backup", "schedule", "-i", lab.inventory, "--confirm", "lab")
+    truth.create_kube_system(lab)
     done = laptop.run(*command, "--every", "1d", "--on", "1", "--folder", FOLDER, *options)
     assert done.code == 0, done
     try:
@@ -166,6 +168,7 @@ def test_cluster_that_lost_everything_is_restored_from_the_uploads(fresh: Lab, l
         unit = f"orchestrator-{job}-lab.service"
         each(uploaders, lambda master: fresh.exec(master.name, ["systemctl", "start", unit]))
 
+    truth.create_kube_system(fresh)
     command = 'cp --parents "$NAME" "$HOME/store"'
     done = laptop.run(*schedule, "--every", "1d", "--folder", folder, "--wal", "--upload", command, "--unencrypted")
     try:

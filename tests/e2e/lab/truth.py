@@ -8,6 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from harness.commands import LabError, each, wait
+from harness.kubernetes_objects import object_bytes
 from harness.lab.hosts import DATA, HOSTS, MASTERS
 from harness.lab.lab import HashKV, Lab
 from harness.snapshots import status
@@ -51,6 +52,12 @@ class Backup:
     path: Path
     revision: int
     hash: int
+
+
+def create_kube_system(lab: Lab) -> None:
+    """The stand-ins create no namespace, and a new schedule takes no backup of an etcd that seems empty."""
+    namespace = object_bytes("v1", "Namespace", "", "kube-system", "uid-of-the-lab")
+    lab.etcdctl("put", "/registry/namespaces/kube-system", stdin=namespace)
 
 
 def back_up(lab: Lab, path: Path) -> Backup:
