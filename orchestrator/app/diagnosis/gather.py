@@ -148,15 +148,20 @@ async def investigate(
         observations = await _with_own_backups(cluster, observations, await list_store() if list_store else {})
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
+    if reads_files and not observations.files and any(map(lacks_admin_login, observations.facts.values())):
+        observations = await _with_file_states(cluster, await _with_schedules(cluster, observations), state)
     return observations
+
+
+async def _with_schedules(cluster: Cluster, observations: Observations) -> Observations:
+    if observations.schedules is not None:
+        return observations
+    schedules, _ = await query_schedules(cluster)
+    return replace(observations, schedules=schedules)
 
 
 async def _with_file_states(cluster: Cluster, observations: Observations, state: ClusterState) -> Observations:
     hosts = hosts_to_examine(observations, state)
-    if not hosts and any(map(lacks_admin_login, observations.facts.values())):
-        schedules, _ = await query_schedules(cluster)
-        observations = replace(observations, schedules=schedules)
-        hosts = hosts_to_examine(observations, state)
     scripts = {name: file_states_query(cluster.inventory.host(name), observations.facts[name]) for name in hosts}
     return replace(observations, files=await ask(cluster, scripts, read_file_states))
 
@@ -167,11 +172,9 @@ async def with_archives(cluster: Cluster, observations: Observations, findings: 
         return observations
     from orchestrator.app.sources.newest_archives import find_archive_places
 
-    schedules = observations.schedules
-    if schedules is None:
-        schedules, _ = await query_schedules(cluster)
-    archives = await find_archive_places(cluster, schedules, observations.snapshot)
-    return replace(observations, schedules=schedules, archives=archives)
+    observations = await _with_schedules(cluster, observations)
+    archives = await find_archive_places(cluster, observations.schedules or {}, observations.snapshot)
+    return replace(observations, archives=archives)
 
 
 async def _with_own_backups(
