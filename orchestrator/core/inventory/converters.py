@@ -84,7 +84,9 @@ def _hosts_without_address(lists: HostLists, drafted: Iterable[DraftHost]) -> It
     """Yield a note for each list with such hosts, unless another list has supplied their addresses."""
     drafted_names = {host.name for host in drafted}
     for key, hosts in lists.items():
-        if missing := [host.name for host in hosts if not host.address and host.name not in drafted_names]:
+        without_address = [host.name for host in hosts if not host.address]
+        missing = [name for name in without_address if name not in drafted_names]
+        if missing:
             yield f"{join_names(missing)} in the output {key}: no address"
 
 

@@ -53,8 +53,7 @@ def host_lists(name: str, value: object) -> Iterator[tuple[str, list[ListedHost]
     if not isinstance(value, Mapping):
         items = _flatten(value)
         if any(isinstance(item, Mapping) for item in items):
-            objects = [item or {} for item in items if item is None or isinstance(item, Mapping)]
-            yield from _lists_by_field(name, [("", fields) for fields in objects])
+            yield from _lists_by_field(name, list(_unnamed_objects(items)))
         else:
             yield from _addresses(name, [("", item) for item in items])
     elif any(_is_field(key) and not _is_collection(item) for key, item in value.items()):
@@ -66,6 +65,14 @@ def host_lists(name: str, value: object) -> Iterator[tuple[str, list[ListedHost]
         yield from _lists_by_field(name, [(str(key), _as_fields(item)) for key, item in value.items()])
     else:
         yield from _addresses(name, [(str(key), item) for key, item in value.items()])
+
+
+def _unnamed_objects(items: Sequence[object]) -> Iterator[tuple[str, Fields]]:
+    for item in items:
+        if isinstance(item, Mapping):
+            yield "", item
+        elif item is None:  # a host without an address, which is reported
+            yield "", {}
 
 
 def has_word(name: str, pattern: str) -> bool:
@@ -145,10 +152,11 @@ def _lists_by_field(name: str, objects: Sequence[tuple[str, Fields]]) -> Iterato
     address_fields = list(dict.fromkeys(field for by_field in logins for field in by_field))
     if len(address_fields) > 1 and "hostname" in address_fields:  # then it is only the host's name
         address_fields.remove("hostname")
-    plain_fields = {field for by_field in logins for field, login in by_field.items() if not login.user}
-    if plain_fields.intersection(
-        address_fields
-    ):  # then `USER@ADDRESS` only repeats an address, or is an e-mail address
+    # Beside a plain address, `USER@ADDRESS` only repeats it, or is an e-mail address.
+    plain_fields: set[str] = set()
+    for by_field in logins:
+        plain_fields.update(field for field, login in by_field.items() if not login.user)
+    if plain_fields.intersection(address_fields):
         address_fields = [field for field in address_fields if field in plain_fields]
     if len(address_fields) * len(objects) > _MAX_ADDRESSES:
         raise UsageError(printable(f"the output {name} exceeds the limit of {_MAX_ADDRESSES:,} addresses"))
