@@ -149,7 +149,8 @@ async def investigate(
         if reads_files:
             observations = await with_cron_backups(cluster, observations, backups_s)
     if reads_files and not observations.files and any(map(lacks_admin_login, observations.facts.values())):
-        observations = await _with_file_states(cluster, await _with_schedules(cluster, observations), state)
+        observations = await _with_schedules(cluster, observations)  # they may show that the kubeconfig is lost
+        observations = await _with_file_states(cluster, observations, state)
     return observations
 
 

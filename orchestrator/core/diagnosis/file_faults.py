@@ -75,10 +75,20 @@ def _has_saved_admin_login(observations: Observations, host: Host) -> bool:
     return schedule is not None and host.paths.kubeconfig in schedule.saved_paths
 
 
+def _may_have_had_admin_login(observations: Observations, host: Host) -> bool:
+    """Return False only if no master has that kubeconfig, and this host's schedule has not saved it."""
+    for facts in observations.facts.values():
+        if facts.needs.logins and not lacks_admin_login(facts):
+            return True
+    if observations.schedules is None:  # the caller asks again once it has read them
+        return False
+    is_schedule_unread = host.name not in observations.schedules
+    return is_schedule_unread or _has_saved_admin_login(observations, host)
+
+
 def _lacks_credentials(observations: Observations, facts: HostFacts) -> bool:
     host = observations.inventory.host(facts.host)
-    # Some masters never had the administrator's kubeconfig. Only a schedule's archive shows that it is lost.
-    has_lost_login = lacks_admin_login(facts) and _has_saved_admin_login(observations, host)
+    has_lost_login = lacks_admin_login(facts) and _may_have_had_admin_login(observations, host)
     lacks_kubeconfig = facts.pods and facts.kubelet.kubeconfig and not facts.kubelet.certificate
     return has_lost_login or bool(lacks_kubeconfig)
 

@@ -129,10 +129,21 @@ def test_file_that_a_log_rejects_is_the_fault_and_not_only_the_manifest():
     assert policy in fault.paths
 
 
-@pytest.mark.parametrize(("saved_paths", "is_examined"), [({ADMIN_KUBECONFIG}, True), (set(), False)])
-def test_missing_admin_kubeconfig_is_worth_a_closer_look_only_if_a_schedule_has_saved_it(saved_paths, is_examined):
+@pytest.mark.parametrize(
+    ("schedules", "peers_problem", "is_examined"),
+    [
+        ({"master-1": {ADMIN_KUBECONFIG}, "master-2": set()}, "is missing", True),
+        ({"master-2": set()}, "is missing", True),
+        ({"master-1": set(), "master-2": set()}, "", True),
+        ({"master-1": set(), "master-2": set()}, "is missing", False),
+    ],
+    ids=["saved", "schedule unread", "a peer has it", "nowhere"],
+)
+def test_missing_admin_kubeconfig_is_examined_unless_nothing_suggests_a_loss(schedules, peers_problem, is_examined):
     facts = masters(quorum=True)
-    facts["master-1"] = altered(facts["master-1"], needs=StartRequirements(logins=((ADMIN_KUBECONFIG, "is missing"),)))
-    schedule = MasterSchedule("master-1", {}, saved_paths=frozenset(saved_paths))
-    observed = observations(facts, schedules={"master-1": schedule})
+    for host, problem in (("master-1", "is missing"), ("master-2", peers_problem)):
+        facts[host] = altered(facts[host], needs=StartRequirements(logins=((ADMIN_KUBECONFIG, problem),)))
+    facts["master-3"] = altered(facts["master-3"], needs=StartRequirements())
+    read = {host: MasterSchedule(host, {}, saved_paths=frozenset(paths)) for host, paths in schedules.items()}
+    observed = observations(facts, schedules=read)
     assert bool(hosts_to_examine(observed, assemble_state(observed))) is is_examined
