@@ -15,7 +15,7 @@ import yaml
 
 from harness.commands import each, run
 from harness.lab.hosts import Host
-from harness.laptop import Laptop
+from harness.laptop import FinishedCommand, Laptop
 from harness.real import balancer
 from harness.real.applications import WORKER, Applications, manifests
 from harness.real.applications.logs import Logs
@@ -97,8 +97,10 @@ def rebuild_elsewhere(scene: Scene, laptop: Laptop, source: tuple[str | Path, ..
     assert_refused(laptop, rebuild, "make cp.lab resolve to")
     point_endpoint(scene.real.machines, WORKER, NEW_MASTERS[0].name)
     started_s = time.monotonic()
-    scene.crash_and_resume("commit", homes, *rebuild)
+    scene.abandon_in("commit", Laptop(homes / "first", None), *rebuild)
+    resumed = Laptop(homes / "second", None).run("resume", *scene.confirmed)
     log_progress(f"rebuild: {time.monotonic() - started_s:.0f} s")
+    assert_only_the_webhook_waits(resumed)
     return scene
 
 
@@ -110,7 +112,12 @@ def roll_back_and_follow_the_advice(scene: Scene, laptop: Laptop) -> None:
     assert not any(real.ready(host.name) for host in real.hosts.servers)
     assert_refused(laptop, ("restart-workers", *scene.confirmed, "--restart", "pods"), "if the machine is empty")
     advice = shlex.split((undone.err + undone.out).rpartition("next: ")[2].splitlines()[0])
-    laptop.json(*advice[1:], "--confirm", real.machines.name)
+    assert_only_the_webhook_waits(laptop.run(*advice[1:], "--confirm", real.machines.name))
+
+
+def assert_only_the_webhook_waits(ended: FinishedCommand) -> None:
+    assert ended.code == 21, ended
+    assert f"you must still fix webhook {WEBHOOK['name']} then " in " ".join(ended.err.split()), ended
 
 
 def back_up_with_short_certificates(scene: Scene, laptop: Laptop, recipient: str, copy: Path) -> None:
@@ -242,8 +249,8 @@ def replace_last_master(scene: Scene, laptop: Laptop) -> None:
     keys = real.machines.read(master.name, edits.ENCRYPTION)
     reinstall(real, master)
     trust_host_key(real, master.name)
-    real.machines.write(master.name, edits.ENCRYPTION, keys)  # `join` brings only kubeadm's own files
     assert "--with-secrets" in laptop.json("join", master.name, *scene.confirmed)["install_schedule"]
+    assert real.machines.read(master.name, edits.ENCRYPTION) == keys
     assert_serves_as_before(scene)
 
 
