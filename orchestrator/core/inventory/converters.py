@@ -21,7 +21,7 @@ from orchestrator.core.inventory.terraform_roles import (
     HostLists,
     assign_output_roles,
     hosts_in,
-    read_host_lists,
+    read_outputs,
     with_addresses,
 )
 from orchestrator.core.inventory.values import Login, is_host_key
@@ -58,9 +58,11 @@ def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str, 
     control = as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane"))
     if control and not choice:
         return _draft_from_kubeone(control, values, name, distribution)
-    all_lists = read_host_lists(values)
+    choice = choice or GroupChoice()
+    all_lists, shortcuts = read_outputs(values)
     lists = with_addresses(all_lists)
-    roles = assign_output_roles(lists, choice or GroupChoice())
+    passed_over = shortcuts.difference(choice.masters, choice.workers)
+    roles = assign_output_roles({key: hosts for key, hosts in lists.items() if key not in passed_over}, choice)
     masters = hosts_in(lists, roles.masters)
     api_servers = _without_addresses_of(hosts_in(lists, roles.control_plane), masters)
     workers = _without_addresses_of(hosts_in(lists, roles.workers), masters + api_servers)

@@ -7,8 +7,9 @@ A *family* is the lists of one role whose names differ only in numbers and fille
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from orchestrator.core.inventory.ansible_roles import (
     CONTROL_PLANE_PATTERN,
@@ -25,14 +26,27 @@ from orchestrator.core.text import printable
 
 HostLists = Mapping[str, Sequence[DraftHost]]
 Stem = frozenset[str]
+Family = tuple[str | None, Stem]
+"""A role, and the other words of a name."""
 
 _FILLER = r"ips?|ipv4|addr|address(es)?|info|details?|data|instances?|list|map|[0-9]+"
 _NETWORKS = {"public": "public", "external": "public", "private": "private", "internal": "private", "ipv6": "ipv6"}
+_LOGIN_WORDS = frozenset({"ssh", "login", "logins", "connect", "connection", "connections"})
 _PART_NAMES = {ETCD_PATTERN: "etcd", CONTROL_PLANE_PATTERN: "masters", WORKERS_PATTERN: "workers"}
 
 
-def read_host_lists(values: Mapping[str, object]) -> dict[str, list[DraftHost]]:
-    """Return the lists of hosts by name. One that mixes roles is split, as into `vms.masters` and `vms.workers`."""
+class Outputs(NamedTuple):
+    """The lists of hosts by name, and the names of the *shortcuts* among them, which count only if they are chosen.
+
+    A shortcut, such as `master_ssh` beside `master_ips`, tells people how to log in, and often has only the first host.
+    """
+
+    lists: HostLists
+    shortcuts: frozenset[str]
+
+
+def read_outputs(values: Mapping[str, object]) -> Outputs:
+    """Find the lists of hosts. One that mixes roles is split, as into `vms.masters` and `vms.workers`."""
     lists: dict[str, list[DraftHost]] = {}
     with_plain_addresses: set[str] = set()
     for output, value in values.items():
@@ -42,25 +56,49 @@ def read_host_lists(values: Mapping[str, object]) -> dict[str, list[DraftHost]]:
                 lists.setdefault(part, []).append(listed.host)
                 if listed.host.address and not listed.is_login:
                     with_plain_addresses.add(part)
-    return {name: hosts for name, hosts in lists.items() if not _is_shortcut(name, hosts, with_plain_addresses)}
+    addressed = with_addresses(lists)
+    logins = addressed.keys() - with_plain_addresses
+    login_sizes = _family_sizes(addressed, logins)
+    plain_sizes = _family_sizes(addressed, with_plain_addresses)
+    outranked = {family for family, size in login_sizes.items() if _is_shortcut(family, size, plain_sizes)}
+    return Outputs(lists, frozenset(name for name in logins if _parse(name) in outranked))
 
 
-def _is_shortcut(name: str, hosts: Sequence[DraftHost], with_plain_addresses: Collection[str]) -> bool:
-    """Return whether a list has only `USER@ADDRESS` values, while another has the plain addresses of that role.
+def _family_sizes(lists: HostLists, names: Iterable[str]) -> dict[Family, int]:
+    addresses: dict[Family, set[str]] = {}
+    for name in names:
+        addresses.setdefault(_parse(name), set()).update(host.address for host in lists[name])
+    return {family: len(found) for family, found in addresses.items()}
 
-    Such an output, as `master_ssh` beside `master_ips`, tells people how to log in, and often has only the first host.
+
+def _is_shortcut(family: Family, size: int, plain_sizes: Mapping[Family, int]) -> bool:
+    """Return whether a family of `USER@ADDRESS` values may only repeat the hosts of a family of plain addresses.
+
+    The addresses cannot tell, because a login often has the public address of a host that is listed by its private one.
     """
-    if name in with_plain_addresses or not any(host.address for host in hosts):
+    rivals = [plain_size for plain, plain_size in plain_sizes.items() if _may_repeat(family, plain)]
+    if not rivals:
         return False
-    role, stem = _parse(name)
-    if "k8s" in stem:  # beside `k8s_masters`, `db_masters` is a database
-        with_plain_addresses = [other for other in with_plain_addresses if "k8s" in _parse(other)[1]]
-    plain_roles = set(map(_role, with_plain_addresses))
-    if role is None:
-        return bool(plain_roles)
-    if role == WORKERS_PATTERN:
-        return role in plain_roles
-    return ETCD_PATTERN in plain_roles or CONTROL_PLANE_PATTERN in plain_roles
+    role, stem = family
+    if role in (WORKERS_PATTERN, None) and stem & _LOGIN_WORDS:  # `node_ssh` may have the masters too
+        return size <= sum(plain_sizes.values())
+    return size <= max(rivals)
+
+
+def _may_repeat(logins: Family, plain: Family) -> bool:
+    """Return whether the names allow that these logins lead to the hosts with these plain addresses."""
+    role, stem = logins
+    plain_role, plain_stem = plain
+    is_for_logging_in = bool(stem & _LOGIN_WORDS)
+    if "k8s" in stem and "k8s" not in plain_stem:
+        # `k8s_master_ssh` may repeat `master_ips`, but not `db_master_ips`.
+        has_own_word = bool(plain_stem - _NETWORKS.keys())
+        if has_own_word or not is_for_logging_in:
+            return False
+    if {role, plain_role} == {ETCD_PATTERN, CONTROL_PLANE_PATTERN}:
+        # `etcd_ssh` leads to the masters, whereas `etcd` is a cluster beside them.
+        return is_for_logging_in
+    return role in (plain_role, None)
 
 
 def with_addresses(lists: HostLists) -> HostLists:
@@ -81,7 +119,7 @@ def _part_name(name: str, listed: ListedHost, hosts: Sequence[ListedHost]) -> st
     return f"{name}.{_PART_NAMES[role]}" if role else name
 
 
-def _parse(name: str) -> tuple[str | None, Stem]:
+def _parse(name: str) -> Family:
     role, stem = role_and_stem(re.sub(r"(?<![vk0-9])([0-9]+)", r"_\1", name))
     return role, frozenset(word for word in stem if not re.fullmatch(_FILLER, word))
 
@@ -102,11 +140,9 @@ def hosts_in(lists: HostLists, names: Iterable[str]) -> list[DraftHost]:
 
 def _families(lists: HostLists, role: str) -> dict[Stem, list[str]]:
     names = [name for name in lists if _role(name) == role]
-    # Beside addresses, short names are only the hosts' names. And beside `k8s_masters`, `db_masters` is a database.
+    # Beside addresses, short names are only the hosts' names.
     beyond_names = [name for name in names if not _has_only_short_names(lists[name])]
-    names = beyond_names or names
-    of_kubernetes = [name for name in names if "k8s" in _parse(name)[1]]
-    names = of_kubernetes or names
+    names = _prefer_kubernetes(lists, role, beyond_names or names)
     families: dict[Stem, list[str]] = {}
     for name in names:
         families.setdefault(_parse(name)[1], []).append(name)
@@ -114,6 +150,21 @@ def _families(lists: HostLists, role: str) -> dict[Stem, list[str]]:
         frozenset(host.address for host in hosts_in(lists, names)): stem for stem, names in families.items()
     }
     return {stem: names for stem, names in families.items() if stem in by_addresses.values()}
+
+
+def _prefer_kubernetes(lists: HostLists, role: str, names: list[str]) -> list[str]:
+    """Return only the lists that name Kubernetes, if any do: beside `k8s_masters`, `db_masters` is a database.
+
+    A single `k8s_master_ip` may also be the first master of a longer list, so it displaces none of those.
+    """
+    of_kubernetes = [name for name in names if "k8s" in _parse(name)[1]]
+    if not of_kubernetes:
+        return names
+    if role == WORKERS_PATTERN or len(hosts_in(lists, of_kubernetes)) > 1:
+        return of_kubernetes
+    sizes = _family_sizes(lists, names)
+    longer = [name for name in names if sizes[_parse(name)] > 1]
+    return of_kubernetes + longer
 
 
 def _has_only_short_names(hosts: Iterable[DraftHost]) -> bool:

@@ -81,6 +81,7 @@ def test_every_shape_gives_the_same_hosts_under_every_name(shape):
         {"nodes": SHAPES["map of objects"](MASTERS | WORKERS)},
         {"masters": MASTERS, "node_ips": [*MASTERS.values(), *WORKERS.values()]},
         {"k8s_masters": MASTERS, "db_master_ip": "10.0.9.9", "workers": WORKERS},
+        {"k8s_masters": MASTERS, "k8s_worker_ip": "10.0.0.21", "db_node_ips": ["10.0.9.8", "10.0.9.9"]},
         {
             "vms": [
                 {"role": "control-plane", "ip": "10.0.0.11"},
@@ -125,6 +126,9 @@ def on_two_networks(hosts):
         ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 2),
         ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 2),
         ({"servers": list(MASTERS.values()), "agents": WORKERS}, 1),
+        ({"servers": ["ops@10.0.0.11", "ops@10.0.0.12"], "nfs_ip": "10.9.9.9", "workers": WORKERS}, 2),
+        ({"master_ips": MASTERS, "k8s_master_ip": "10.0.0.11", "workers": WORKERS}, 2),
+        ({"shop_master_ips": MASTERS, "k8s_master_ssh": "ops@192.0.2.1", "workers": WORKERS}, 2),
     ],
 )
 async def test_doubt_is_an_error_whose_commands_work(values, offers, tmp_path):
@@ -199,10 +203,49 @@ def test_null_on_a_network_that_was_not_chosen_is_not_reported():
     assert draft.left_out == ("the output masters.public_ip: not chosen with --masters or --workers",)
 
 
-@pytest.mark.parametrize("shortcut", ["master_ssh", "etcd_ssh", "worker_ssh", "ssh"])
-def test_login_shortcut_does_not_compete_with_plain_addresses(shortcut):
-    draft = convert({"masters": MASTERS, "workers": WORKERS, shortcut: "ops@192.0.2.1"})
-    assert addresses(draft) == (list(MASTERS.values()), list(WORKERS.values()))
+def as_logins(hosts):
+    return [f"ops@{address}" for address in hosts.values()]
+
+
+@pytest.mark.parametrize("role", ["master_", "etcd_", "worker_", ""])
+def test_login_shortcut_does_not_compete_with_plain_addresses(role):
+    spellings = product(("", "k8s_", "kube_", "first_"), ("ssh", "login"), ("", "_ips", "_private_ips"))
+    for prefix, word, suffix in spellings:
+        shortcut = f"{prefix}{role}{word}"
+        draft = convert({f"master{suffix}": MASTERS, f"worker{suffix}": WORKERS, shortcut: "ops@192.0.2.1"})
+        assert addresses(draft) == EXPECTED, shortcut
+        assert draft.left_out == (f"the output {shortcut}: not chosen with --masters or --workers",)
+
+
+@pytest.mark.parametrize(
+    ("shortcut", "count"), [("etcd_ssh", 2), ("master_ssh", 2), ("node_ssh", 3), ("ssh_nodes", 3), ("k8s_nodes_ssh", 3)]
+)
+def test_shortcut_may_lead_to_every_host(shortcut, count):
+    logins = [f"ops@192.0.2.{number}" for number in range(1, count + 1)]
+    draft = convert({"master_ips": MASTERS, "worker_ips": WORKERS, shortcut: logins})
+    assert addresses(draft) == EXPECTED
+    assert not draft.api_servers
+
+
+def test_logins_beside_as_many_plain_addresses_count_if_they_are_chosen():
+    values = {"masters": ["ops@192.0.2.11", "ops@192.0.2.12"], "master_private_ips": MASTERS}
+    assert addresses(convert(values)) == (list(MASTERS.values()), [])
+    assert addresses(convert(values, GroupChoice(("masters",)))) == (["192.0.2.11", "192.0.2.12"], [])
+
+
+@pytest.mark.parametrize(
+    "logins", [{"masters": as_logins(MASTERS)}, {"master1": "ops@10.0.0.11", "master2": "ops@10.0.0.12"}]
+)
+def test_fewer_plain_addresses_do_not_displace_logins(logins):
+    assert addresses(convert(logins | {"first_master_ip": "10.0.0.11", "workers": WORKERS})) == EXPECTED
+
+
+@pytest.mark.parametrize("with_logins", ["etcd", "masters"])
+def test_logins_of_separate_etcd_hosts_or_api_servers_are_kept(with_logins):
+    values = {"etcd": {"e1": "10.0.0.1", "e2": "10.0.0.2"}, "masters": MASTERS}
+    draft = convert(values | {with_logins: as_logins(values[with_logins])})
+    assert addresses(draft) == (["10.0.0.1", "10.0.0.2"], [])
+    assert [host.address for host in draft.api_servers] == list(MASTERS.values())
 
 
 @pytest.mark.parametrize("field", [{"ssh": "ops@192.0.2.1"}, {"email_address": "ops@example.com"}])
@@ -211,6 +254,10 @@ def test_login_in_an_object_does_not_compete_with_its_address(field):
     assert addresses(draft) == (["10.0.0.11"], [])
 
 
-def test_plain_address_of_a_database_does_not_displace_the_masters_logins():
-    draft = convert({"k8s_masters": ["ops@10.0.0.11"], "db_master_ip": "10.9.9.9"})
+@pytest.mark.parametrize(
+    ("masters", "other"),
+    [("k8s_masters", "db_master_ip"), ("k8s_masters", "master_ip"), ("k8s_master_ssh", "db_master_ip")],
+)
+def test_plain_address_of_a_database_does_not_displace_the_masters_logins(masters, other):
+    draft = convert({masters: ["ops@10.0.0.11"], other: "10.9.9.9"})
     assert addresses(draft) == (["10.0.0.11"], [])
