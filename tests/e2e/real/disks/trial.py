@@ -20,6 +20,7 @@ from tests.e2e.real.disks.histories import Action, History, Step
 
 RUN_WITHIN_S = 600
 CHECK_FAILED = 20
+AWAITS_OPERATOR = 21
 
 
 def unfinished_marker(real):
@@ -122,13 +123,23 @@ class Trial:
             self.lab.real.wait(lambda: self._has_ended_without_harm(process), "end of the run", RUN_WITHIN_S)
             ended = process.end()
         print(f"{arguments[0]} took {now_s() - self.started_s:.0f} s")
-        assert ended.code in (0, CHECK_FAILED), ended.err[-2000:]
+        assert ended.code in (0, CHECK_FAILED, AWAITS_OPERATOR), ended.err[-2000:]
         unfinished_marker(self.lab.real).unlink()
         result = json.loads(ended.out)
         print(f"applications: {result['applications']}")
         if ended.code == CHECK_FAILED:
             self._assert_only_a_removed_node_is_reported(result, ended.error)
+        if ended.code == AWAITS_OPERATOR:
+            self._assert_the_operator_is_needed(result["applications"], ended.error)
         return result
+
+    def _assert_the_operator_is_needed(self, applications, error):
+        """Only the operator can release the disks of a lost Node, repair a wrong mount, or reboot an unlisted Node."""
+        has_failing_workload = any(workload["is_failing"] for workload in applications["not_back"])
+        assert has_failing_workload or applications["blind_nodes"], error
+        if has_failing_workload:
+            assert self.history.has_lost_node or not self.park, error
+        assert self.history.listed_workers.isdisjoint(applications["blind_nodes"]), error
 
     def _assert_only_a_removed_node_is_reported(self, result, error):
         """Without etcd, a Node is not known to have left, and fails the API check. No cloud deletes it here."""
