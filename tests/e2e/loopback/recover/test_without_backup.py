@@ -69,7 +69,8 @@ def test_declined_recovery_can_be_repeated_after_a_compaction(plane, namespace, 
     words = ["recover", "cm/gone", "-n", namespace]
     if is_undo:
         listed = json.loads(run("changes", "-n", namespace, "--deleted", "--json").out)
-        words = ["recover", "--undo", listed["actions"][-1]["undo"].split()[-1]]
+        # Without -n, the previous test's last deletion may be offered too, and the file would be kept for it.
+        words = ["recover", "--undo", listed["actions"][-1]["undo"].split()[-1], "-n", namespace]
     declined = run(*words)
 
     plane.compact()
