@@ -41,13 +41,13 @@ def edit_settings(real: RealCluster, host: str) -> None:
     machines.write(host, "/etc/default/kubelet", " ".join((own, *_kubelet_flags(real, host))) + "\n")
 
 
-def encrypt_secrets(real: RealCluster, host: str, key: bytes) -> None:
-    """Make the host's API server encrypt the Secrets that it writes from its next start on."""
+def encrypt(real: RealCluster, host: str, resource: str, key: bytes) -> None:
+    """Make the host's API server encrypt the objects of this resource that it writes from its next start on."""
     providers = [{"aescbc": {"keys": [{"name": "one", "secret": b64encode(key).decode()}]}}, {"identity": {}}]
     configuration = {
         "apiVersion": "apiserver.config.k8s.io/v1",
         "kind": "EncryptionConfiguration",
-        "resources": [{"resources": ["secrets"], "providers": providers}],
+        "resources": [{"resources": [resource], "providers": providers}],
     }
     real.machines.write(host, ENCRYPTION, yaml.safe_dump(configuration))
     path = "/etc/kubernetes/manifests/kube-apiserver.yaml"

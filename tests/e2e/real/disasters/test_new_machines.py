@@ -168,7 +168,7 @@ def edit_masters(real: RealCluster) -> None:
     key = os.urandom(32)
     each(names, lambda name: edits.edit_node(real, name))
     each(names, lambda name: edits.edit_settings(real, name))
-    each(names, lambda name: edits.encrypt_secrets(real, name, key))
+    each(names, lambda name: edits.encrypt(real, name, "secrets", key))
     real.wait(lambda: all(edits.is_encrypting(real, name) for name in names), "edited API servers")
     each(names, lambda name: edits.name_kubelet_certificate(real, name))
     real.wait_healthy()  # An API server that has just started forbids everything.

@@ -14,6 +14,7 @@ from harness.real.applications.logs import now_s
 from harness.real.disks.applications import APPS
 from harness.real.disks.install import UNPUBLISHED
 from harness.real.disks.lab import DiskLab
+from tests.e2e.real import edits
 from tests.e2e.real.disks.histories import Action, History, Listed, Step, generate
 from tests.e2e.real.disks.trial import Trial, unfinished_marker
 
@@ -37,6 +38,18 @@ def lab(real):
     lab = DiskLab(real)
     lab.reset()
     return lab
+
+
+@pytest.fixture
+def encrypted_objects(lab):
+    """A restore cannot edit encrypted objects, so the next test gets a new cluster."""
+    real = lab.real
+    (master,) = real.hosts.masters
+    edits.encrypt(real, master.name, "*.*", os.urandom(32))
+    real.wait(lambda: edits.is_encrypting(real, master.name) and real.ready(master.name), "edited API server")
+    yield
+    real.down()
+    real.up()
 
 
 def test_the_seeds_cover_every_change_with_etcd_readable_and_destroyed():
@@ -181,7 +194,8 @@ def test_disks_move_between_plan_and_apply(lab, laptop):
     assert not lab.contested_disks()
 
 
-def test_without_parking_the_workload_is_unconfirmed_and_the_printed_commands_repair_a_wrong_mount(lab, laptop):
+@pytest.mark.usefixtures("encrypted_objects")
+def test_with_encrypted_records_the_workload_is_unconfirmed_and_the_printed_commands_repair_a_wrong_mount(lab, laptop):
     """Two disks exchange their slots, so their pods start. The slot of the third disk is empty."""
     returning = {"orders": "worker-1", "ledger": "worker-1"}
     at_backup = returning | {"search": "worker-2"}

@@ -173,7 +173,7 @@ class Trial:
 
     def _assert_no_harm(self):
         harm = self.lab.forced_detaches()
-        if self.park:  # otherwise the records stay wrong until the operator repairs them
+        if self.park:  # otherwise a pod can start on a record that the restore could not correct
             harm += self.lab.mix_ups()
         assert not harm, "; ".join(harm)
 
