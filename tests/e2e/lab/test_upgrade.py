@@ -13,6 +13,7 @@ from tests.e2e.lab import truth
 from tests.e2e.lab.releases import BACKUPS, REMOVE_SCHEDULE, STATE
 
 RELEASE_0_12_0 = "e3e56d4f"
+RELEASE_0_13_0 = "b9e3d4ae"
 
 
 def abandoned_run(scene, commit, words, *options):
@@ -52,8 +53,8 @@ def assert_resumed(scene, run):
 
 @pytest.mark.parametrize(
     ("commit", "options"),
-    [("9e0ddb8e", ()), ("3c7f977e", ("-v",)), (RELEASE_0_12_0, ("-v",))],
-    ids=["0.2.0", "0.11.0", "0.12.0"],
+    [("9e0ddb8e", ()), ("3c7f977e", ("-v",)), (RELEASE_0_12_0, ("-v",)), (RELEASE_0_13_0, ("-v",))],
+    ids=["0.2.0", "0.11.0", "0.12.0", "0.13.0"],
 )
 def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
     assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
