@@ -117,11 +117,16 @@ async def query_api_servers(
     if not scripts:
         return ()
     cluster.reporter.phase(VERIFY_LABEL, "check the Nodes, and the API servers' watches", tuple(scripts))
-    if earlier is None or earlier.failures:
-        return await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s)
-    scripts = {host: without_counts(script) for host, script in scripts.items()}
-    responses = await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s)
-    return tuple(map(ApiServerResponses.with_counts_from, responses, earlier.answers))
+    # Counts are paired by host, because a master may have become late since the earlier check.
+    counted = {}
+    if earlier and not earlier.failures:
+        counted = {server.host: server for server in earlier.answers}
+    for host in scripts.keys() & counted.keys():
+        scripts[host] = without_counts(scripts[host])
+    responses = []
+    for server in await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s):
+        responses.append(server.with_counts_from(counted[server.host]) if server.host in counted else server)
+    return tuple(responses)
 
 
 async def _poll_until_live(

@@ -16,6 +16,7 @@ from orchestrator.app.runs.execute import wait_for_leaders
 from orchestrator.app.runs.served import ControlPlaneCheck, query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
+from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote
@@ -126,6 +127,18 @@ def test_leaders_are_awaited_only_while_a_host_can_see_them_missing(answer: byte
     fakes = Fakes(StartingHost(leaders_answer=answer))
     assert asyncio.run(wait_for_leaders(fakes.cluster(), plan(), None)) is (answer == b"yes")
     assert round(fakes.clock.now) == waited_s
+
+
+@pytest.mark.parametrize(("late_before", "late_now"), [((), ("master-1",)), (("master-1",), ())])
+def test_earlier_counts_stay_with_their_master(late_before: tuple[str, ...], late_now: tuple[str, ...]) -> None:
+    counts = {"master-1": {"pods": 1}, "master-2": {"pods": 2}}
+    answers = tuple(ApiServerResponses(host=host, counts=counts[host]) for host in counts if host not in late_before)
+    cluster = replace(Fakes().cluster(), late=frozenset(late_now))
+
+    responses = asyncio.run(query_api_servers(cluster, plan(), None, 0, ApiCheckResult(answers=answers)))
+
+    assert [server.host for server in responses] == [host for host in counts if host not in late_now]
+    assert responses[-1].counts == counts["master-2"]
 
 
 def test_polling_stops_at_timeout() -> None:
