@@ -172,7 +172,7 @@ def _compile(source: Source, folder: Path) -> None:
     if source.version == OLDEST.kubernetes:
         raise NoBuildError(f"Kubernetes {source.version} comes only from conda-forge, and needs micromamba on PATH")
     if not shutil.which("go"):
-        raise NoBuildError(f"building {source.names[0]} needs Go 1.26 or newer on PATH")
+        raise NoBuildError(f"building {source.names[0]} needs Go 1.27 or newer on PATH")
     name = source.names[0] if len(source.names) == 1 else _ALL_IN_ONE
     _log(f"building {' '.join(filter(None, (*source.names, source.version)))} from Go modules, once")
     requirements = [f"-modfile={source.version}.mod"] if source.version else []

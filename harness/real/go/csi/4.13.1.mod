@@ -1,6 +1,6 @@
 module orchestrator.test/csi
 
-go 1.26.0
+go 1.27
 
 require (
 	cel.dev/expr v0.25.3 // indirect

@@ -1,6 +1,6 @@
 module orchestrator.test/flannel
 
-go 1.26.8
+go 1.27
 
 require github.com/flannel-io/flannel v0.28.11
 

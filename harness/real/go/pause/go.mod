@@ -1,3 +1,3 @@
 module orchestrator.test/pause
 
-go 1.24
+go 1.27
