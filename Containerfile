@@ -1,5 +1,5 @@
 # The orchestrator in a container: see docs/install.md. dist/ must contain exactly one wheel.
-FROM python:3.13-slim
+FROM python:3.15-slim
 
 COPY dist/*.whl tests/constraints.txt /tmp/release/
 RUN set -eu; \

@@ -3,8 +3,6 @@ VENV_READY := .venv/.ready
 PUBLISH_READY := .venv/.publish-ready
 PIP := .venv/bin/python -m pip install --quiet --disable-pip-version-check
 PYTEST := .venv/bin/python -m pytest -q
-# asyncssh refers to a deprecated key type on import, which makes cryptography 51 warn.
-export PYTHONWARNINGS := ignore:DSA is deprecated
 # Without bytecode, each of hundreds of processes would compile the same modules again.
 unexport PYTHONDONTWRITEBYTECODE
 # A prerequisite that renews the virtual environment $1 if PYTHON= names another Python than it has.

@@ -40,7 +40,7 @@ class Pair:
 class CertificateAuthority:
     """A CA: a self-signed certificate and its key.
 
-    From 3.13 on, Python refuses a chain without key identifiers, and a CA without a key usage.
+    Python refuses a chain without key identifiers, and a CA without a key usage.
     """
 
     certificate: x509.Certificate

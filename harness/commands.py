@@ -5,10 +5,8 @@ import subprocess
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 WITHIN_S = 90.0
-T = TypeVar("T")
 
 
 class LabError(Exception):
@@ -29,7 +27,7 @@ def run(
     return result.stdout.decode()
 
 
-def each(items: Iterable[T], action: Callable[[T], object]) -> None:
+def each[T](items: Iterable[T], action: Callable[[T], object]) -> None:
     """Run the action on all items in parallel. Wait for all of them, then raise the first error."""
     with ThreadPoolExecutor() as pool:
         for _ in pool.map(action, items):

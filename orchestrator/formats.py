@@ -5,7 +5,7 @@ Each file has a format number under the key `format`. The number rises when the 
 
 from __future__ import annotations
 
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 from pydantic_core import from_json
@@ -14,8 +14,6 @@ from orchestrator.reasons import json_fault, model_fault
 
 NEWER_RELEASE_MESSAGE = "written by a newer release; upgrade orchestrator"
 _BOM = b"\xef\xbb\xbf"
-
-Model = TypeVar("Model", bound=BaseModel)
 
 
 class FormatError(ValueError):
@@ -46,7 +44,7 @@ def load_stored(text: bytes, newest: int) -> dict[str, Any]:
     return document
 
 
-def validate_stored(model: type[Model], document: dict[str, Any]) -> Model:
+def validate_stored[Model: BaseModel](model: type[Model], document: dict[str, Any]) -> Model:
     """Build a model from a stored object, ignoring keys that a later release has added. Raises FormatError."""
     try:
         return model.model_validate(document, extra="ignore")

@@ -4,7 +4,7 @@ Limiting the size of the output is not enough. The text `{},` has three bytes, b
 its validation errors. If a string contains a single emoji, Python stores every character of the string in four bytes,
 and does so again in each copy.
 
-The estimates are for CPython 3.11 and pydantic 2. tests/integration/test_bombs.py checks that the parsers stay within
+The estimates are for CPython 3.15 and pydantic 2. tests/integration/test_bombs.py checks that the parsers stay within
 the estimates, and that the output of the largest clusters stays below the limit.
 """
 

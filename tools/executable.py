@@ -9,7 +9,7 @@ import sys
 
 from packaging import markers, tags
 
-PYTHON_MINORS = (11, 12, 13, 14, 15)
+PYTHON_MINORS = (15,)
 GLIBC_MINOR = 28
 """cbor2 has no wheel for an older glibc."""
 

@@ -11,7 +11,7 @@ fail() {
 }
 
 is_new_enough() {
-    "$1" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null
+    "$1" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null
 }
 
 identity() {
@@ -38,7 +38,7 @@ create_with_one_of() {
         package=$("$without_pip" -c 'import sys; print("python3.%d-venv" % sys.version_info.minor)')
         fail "$without_pip cannot create a virtual environment" "sudo apt-get update && sudo apt-get install $package"
     fi
-    fail "Python 3.11 or newer is needed; tried: $*" "install one, or add PYTHON=/its/path to the make command"
+    fail "Python 3.15 or newer is needed; tried: $*" "install one, or add PYTHON=/its/path to the make command"
 }
 
 if [ "$1" = differs ]; then
@@ -46,5 +46,5 @@ if [ "$1" = differs ]; then
 elif [ -n "${PYTHON:-}" ]; then
     create_with_one_of "$PYTHON"
 elif ! is_new_enough "$directory/bin/python" || [ ! -e "$directory/bin/pip" ]; then
-    create_with_one_of python3 python3.15 python3.14 python3.13 python3.12 python3.11 python
+    create_with_one_of python3 python3.15 python
 fi

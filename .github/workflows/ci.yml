@@ -21,17 +21,14 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    strategy:
-      matrix:
-        python: ["3.11", "3.15"] # the oldest and the newest that are supported
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
-      - run: make test PYTHON=python${{ matrix.python }}
+          python-version: "3.15"
+      - run: make test PYTHON=python3.15
 
   macos: # untested: the unit tests have never run on a Mac
     runs-on: macos-15
@@ -52,9 +49,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false # the build runs as root, with a cache of its own
       # Without micromamba, Go would need a quarter of an hour to build Kubernetes.
       - uses: mamba-org/setup-micromamba@v2
@@ -88,9 +88,12 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false # the build runs as root, with a cache of its own
       # Without micromamba, Go would need a quarter of an hour to build Kubernetes.
       - uses: mamba-org/setup-micromamba@v2

@@ -19,8 +19,8 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
-      - run: make check release PYTHON=python3.11
+          python-version: "3.15"
+      - run: make check release PYTHON=python3.15
       - name: Verify that the tag is the package's version
         run: ls "dist/etcd_orchestrator-${GITHUB_REF_NAME#v}-py3-none-any.whl"
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." dist/*

@@ -258,7 +258,7 @@ class Lab:
                 if self._https(self.addresses[master.name], 6443, "/readyz")[0] != 200:
                     return False
             return len(self.range("/registry/minions/")) == len(HOSTS)
-        except (LabError, OSError, http.client.HTTPException):
+        except LabError, OSError, http.client.HTTPException:
             return False
 
     # -- break and repair

@@ -247,7 +247,7 @@ class RealCluster:
             ) as connection:
                 connection.request("GET", "/readyz")
                 return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
     def is_healthy(self) -> bool:
@@ -258,7 +258,7 @@ class RealCluster:
             for master in self.hosts.masters:
                 self.etcdctl("endpoint", "health", host=master.name)
             return set(self._ready_nodes()) == {host.name for host in self.hosts.nodes}
-        except (LabError, OSError, json.JSONDecodeError):
+        except LabError, OSError, json.JSONDecodeError:
             return False
 
     def wait_healthy(self) -> None:

@@ -32,7 +32,7 @@ def read_certificate(tree: FileTree, path: str, now_s: float) -> Certificate | N
         else:
             pem = tree.text(posixpath.join(posixpath.dirname(path), client[2])).encode()
         return _describe(path, x509.load_pem_x509_certificate(pem), now_s)
-    except (ValueError, x509.InvalidVersion, x509.DuplicateExtension):
+    except ValueError, x509.InvalidVersion, x509.DuplicateExtension:
         return Certificate(path, "unread", "", frozenset())
 
 
@@ -56,7 +56,7 @@ def is_foreign_ca(bundle: bytes, own: bytes) -> bool:
         authorities = x509.load_pem_x509_certificates(bundle)
         certificates = x509.load_pem_x509_certificates(own)
         return not any(_vouches_for(authority, each) for authority in authorities for each in certificates)
-    except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm):
+    except ValueError, x509.InvalidVersion, UnsupportedAlgorithm:
         return False
 
 
@@ -65,13 +65,13 @@ def is_key_of(bundle: bytes, key: bytes) -> bool:
     try:
         public = load_pem_private_key(key, None).public_key()
         return any(each.public_key() == public for each in x509.load_pem_x509_certificates(bundle))
-    except (ValueError, TypeError, x509.InvalidVersion, UnsupportedAlgorithm):
+    except ValueError, TypeError, x509.InvalidVersion, UnsupportedAlgorithm:
         return False
 
 
 def _vouches_for(authority: x509.Certificate, certificate: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
-    except (ValueError, TypeError, InvalidSignature):
+    except ValueError, TypeError, InvalidSignature:
         return authority.public_key() == certificate.public_key()  # an intermediate CA has not issued itself
     return True

@@ -19,7 +19,7 @@ def tool_version(path: Path) -> str:
         process = subprocess.run(
             [str(path.absolute()), argument], capture_output=True, text=True, timeout=_VERSION_S, check=False
         )
-    except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError):
+    except OSError, subprocess.TimeoutExpired, UnicodeDecodeError:
         return ""
     match = re.match(r"etcd(?:utl|ctl)? [vV]ersion: (\S+)", process.stdout)
     return match[1] if match else ""

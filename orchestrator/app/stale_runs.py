@@ -3,21 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.runs.leaders import StaleRunError
 from orchestrator.app.session.session import Session
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError
 
-_Request = TypeVar("_Request")
-_Result = TypeVar("_Result")
 
-
-def aborting_if_stale(
-    use_case: Callable[[_Request, Session], Awaitable[_Result]],
-) -> Callable[[_Request, Session], Coroutine[Any, Any, _Result]]:
-    async def run(request: _Request, session: Session) -> _Result:
+def aborting_if_stale[Request, Result](
+    use_case: Callable[[Request, Session], Awaitable[Result]],
+) -> Callable[[Request, Session], Coroutine[Any, Any, Result]]:
+    async def run(request: Request, session: Session) -> Result:
         try:
             return await use_case(request, session)
         except StaleRunError as stale:

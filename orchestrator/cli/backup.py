@@ -25,25 +25,27 @@ def backup(
     inventory: options.Inventory,
     to: Annotated[
         str | None,
-        typer.Option("--to", metavar=options.LOCATION, help="DIR, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
+        typer.Option("--to", metavar=options.LOCATION, description="DIR, sftp://USER@HOST/PATH or s3://BUCKET/PREFIX."),
     ] = None,
     all_masters: Annotated[
-        bool, typer.Option("--all-masters", help="Compare snapshots of all masters, and keep one.")
+        bool, typer.Option("--all-masters", description="Compare snapshots of all masters, and keep one.")
     ] = False,
     keep: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Number of backups of this cluster to keep.")
+        int | None, typer.Option(metavar="N", ge=1, description="Number of backups of this cluster to keep.")
     ] = None,
     keep_days: Annotated[
-        str | None, typer.Option(metavar="DAYS", help="Delete backups older than this, such as 14 or 2w.")
+        str | None, typer.Option(metavar="DAYS", description="Delete backups older than this, such as 14 or 2w.")
     ] = None,
     compress: Annotated[
         str,
-        typer.Option(metavar=options.NAME, help="Compress with zstd or gzip.", autocompletion=one_of("zstd", "gzip")),
+        typer.Option(
+            metavar=options.NAME, description="Compress with zstd or gzip.", autocompletion=one_of("zstd", "gzip")
+        ),
     ] = "",
     encrypt_to: options.EncryptTo = None,
     unencrypted: Unencrypted = False,
     with_secrets: Annotated[
-        bool, typer.Option("--with-secrets", help="Also archive the masters' files, including keys.")
+        bool, typer.Option("--with-secrets", description="Also archive the masters' files, including keys.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -83,7 +85,9 @@ def backup(
 
 @commands.command("list")
 def list_backups(
-    place: Annotated[str, typer.Argument(metavar=options.LOCATION, help="DIR, sftp://..., s3://... or MASTER:DIR.")],
+    place: Annotated[
+        str, typer.Argument(metavar=options.LOCATION, description="DIR, sftp://..., s3://... or MASTER:DIR.")
+    ],
     inventory: options.OptionalInventory = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from orchestrator.core.backups.plaintext import Plaintext
 
 Unencrypted = Annotated[
-    bool, typer.Option("--unencrypted", help="Allow a remote store to get every Secret in plain text.")
+    bool, typer.Option("--unencrypted", description="Allow a remote store to get every Secret in plain text.")
 ]
 
 

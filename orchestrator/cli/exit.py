@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from types import FrameType
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from orchestrator.adapters.debug_log import log_path
 from orchestrator.adapters.screen.errors import print_error, print_error_text
@@ -29,16 +29,11 @@ from orchestrator.engine.stop import interruption_error, record_signal, was_run_
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
 
-Request = TypeVar("Request")
-Outcome = TypeVar("Outcome")
-Suggested = TypeVar("Suggested", bound=Suggesting)
-Shown = TypeVar("Shown", bound=Result | Document)
-
 _json_printed = False
 """Whether this command has printed its JSON document."""
 
 
-def run_command(
+def run_command[Request, Outcome](
     use_case: Callable[[Request, Session], Awaitable[Outcome]], request: Request, session: Session
 ) -> Outcome:
     """Run the use case within the session. If it fails or is interrupted, print the error and exit."""
@@ -67,7 +62,7 @@ def run_command(
         return outcomes[0]
     except OrchestratorError as error:
         fail(error, session.suggested_inventory)
-    except (KeyboardInterrupt, asyncio.CancelledError):
+    except KeyboardInterrupt, asyncio.CancelledError:
         message, next_step = "interrupted", suggest_retry()
         if was_run_interrupted():
             message = "aborted; steps already running on hosts will finish on their own"
@@ -111,7 +106,7 @@ def _treat_signals_as_ctrl_c() -> Iterator[None]:
             signal.signal(number, signal.SIG_DFL)
 
 
-def show(
+def show[Shown: Result | Document](
     result: Shown, session: Session, as_json: bool, print_text: Callable[[Any, Shown], None] | None = None
 ) -> None:
     """Print a result, and then fail with its error, if it has one. A `Summary` needs no ``print_text``."""
@@ -134,7 +129,7 @@ def show(
         fail(result.error, session.suggested_inventory)
 
 
-def show_around_error(
+def show_around_error[Suggested: Suggesting](
     result: Suggested,
     session: Session,
     before: Callable[[Any, Suggested], None],

@@ -26,30 +26,37 @@ def fleet(
         str,
         typer.Argument(
             metavar="ACTION",
-            help=", ".join(ACTIONS),
+            description=", ".join(ACTIONS),
             callback=options.choice_validator(*ACTIONS),
             autocompletion=one_of(*ACTIONS),
         ),
     ],
-    file: Annotated[Path, typer.Argument(metavar=options.FILE, help="File that lists the clusters.")],
+    file: Annotated[Path, typer.Argument(metavar=options.FILE, description="File that lists the clusters.")],
     label: Annotated[
-        list[str] | None, typer.Option("--label", metavar="KEY=VALUE", help="Only clusters with this label.")
+        list[str] | None, typer.Option("--label", metavar="KEY=VALUE", description="Only clusters with this label.")
     ] = None,
     shard: Annotated[
-        str, typer.Option("--shard", metavar="I/N", help="Only shard I of N shards, counted from 0.")
+        str, typer.Option("--shard", metavar="I/N", description="Only shard I of N shards, counted from 0.")
     ] = "",
-    jobs: Annotated[int | None, typer.Option("--jobs", metavar="N", min=1, help="Clusters to process at once.")] = None,
+    jobs: Annotated[
+        int | None, typer.Option("--jobs", metavar="N", ge=1, description="Clusters to process at once.")
+    ] = None,
     time_limit: Annotated[
-        str | None, typer.Option("--time-limit", metavar="PERIOD", help="Timeout per cluster; default: 1h.")
+        str | None, typer.Option("--time-limit", metavar="PERIOD", description="Timeout per cluster; default: 1h.")
     ] = None,
     etcd: Annotated[
-        Path | None, typer.Option("--etcd", metavar="DIR", help="Directory with etcd and etcdutl, for rehearse.")
+        Path | None, typer.Option("--etcd", metavar="DIR", description="Directory with etcd and etcdutl, for rehearse.")
     ] = None,
     scheduler: Annotated[
-        str, typer.Option("--scheduler", metavar="tls://HOST:PORT", help="Run on the workers of this Dask scheduler.")
+        str,
+        typer.Option(
+            "--scheduler", metavar="tls://HOST:PORT", description="Run on the workers of this Dask scheduler."
+        ),
     ] = "",
     identity: options.Identity = None,
-    junit: Annotated[Path | None, typer.Option("--junit", metavar="FILE", help="Write JUnit XML, for CI.")] = None,
+    junit: Annotated[
+        Path | None, typer.Option("--junit", metavar="FILE", description="Write JUnit XML, for CI.")
+    ] = None,
     require_healthy: options.RequireHealthy = False,
     unencrypted: Unencrypted = False,
     host_timeout: options.HostTimeout = "",

@@ -16,35 +16,39 @@ commands = typer.Typer()
 @commands.command()
 def init(
     master: Annotated[
-        str | None, typer.Argument(metavar="[USER@]HOST[:PORT]", help="Any reachable master.", show_default=False)
+        str | None,
+        typer.Argument(metavar="[USER@]HOST[:PORT]", description="Any reachable master.", show_default=False),
     ] = None,
-    out: Annotated[Path, typer.Option("-o", "--out", metavar=options.FILE, help="Inventory to create.")] = Path(
+    out: Annotated[Path, typer.Option("-o", "--out", metavar=options.FILE, description="Inventory to create.")] = Path(
         DEFAULT_INVENTORY
     ),
     described: Annotated[
         Path | None,
-        typer.Option("--from", metavar=options.FILE, help="Ansible inventory, kubeconfig or Terraform output."),
+        typer.Option("--from", metavar=options.FILE, description="Ansible inventory, kubeconfig or Terraform output."),
     ] = None,
     name: Annotated[
-        str, typer.Option("--name", metavar="CLUSTER", help="Cluster name; default: from the masters' names.")
+        str, typer.Option("--name", metavar="CLUSTER", description="Cluster name; default: from the masters' names.")
     ] = "",
     distribution: Annotated[
-        str, typer.Option("--distribution", metavar="NAME", help="With --from: kubeadm, kublr or systemd.")
+        str, typer.Option("--distribution", metavar="NAME", description="With --from: kubeadm, kublr or systemd.")
     ] = "",
     masters: Annotated[
         list[str] | None,
-        typer.Option("--masters", metavar="GROUP", help="With --from: group or output that runs etcd."),
+        typer.Option("--masters", metavar="GROUP", description="With --from: group or output that runs etcd."),
     ] = None,
     workers: Annotated[
-        list[str] | None, typer.Option("--workers", metavar="GROUP", help="With --from: group or output of workers.")
+        list[str] | None,
+        typer.Option("--workers", metavar="GROUP", description="With --from: group or output of workers."),
     ] = None,
     key: Annotated[
         Path | None,
-        typer.Option("--key", metavar=options.FILE, help="Private SSH key; default: the one ssh would use."),
+        typer.Option("--key", metavar=options.FILE, description="Private SSH key; default: the one ssh would use."),
     ] = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar=options.LOCATION, help="Backup to read hosts from, if etcd's data is lost."),
+        typer.Option(
+            "--snapshot", metavar=options.LOCATION, description="Backup to read hosts from, if etcd's data is lost."
+        ),
     ] = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",

@@ -22,7 +22,7 @@ from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageErr
 
 app = typer.Typer(
     name="orchestrator",
-    help="Restore etcd on every master of a Kubernetes cluster from one snapshot.\n\n"
+    description="Restore etcd on every master of a Kubernetes cluster from one snapshot.\n\n"
     "Start with `orchestrator init ops@10.0.0.11`, then `orchestrator check`. They do not change any host.",
     no_args_is_help=True,
     pretty_exceptions_enable=False,
@@ -48,7 +48,9 @@ def _print_version(is_requested: bool) -> None:
 def program_options(
     version: Annotated[
         bool,
-        typer.Option("--version", callback=_print_version, is_eager=True, help="Show the versions for a bug report."),
+        typer.Option(
+            "--version", callback=_print_version, is_eager=True, description="Show the versions for a bug report."
+        ),
     ] = False,
 ) -> None:
     """Declare the options that precede a command, such as `--version`."""

@@ -17,15 +17,19 @@ if TYPE_CHECKING:
 
 
 commands = typer.Typer()
-Namespace = Annotated[str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")]
-Name = Annotated[str, typer.Argument(metavar="NAME", help="Only the object with this name.")]
-AllNamespaces = Annotated[bool, typer.Option("-A", "--all-namespaces", help="Objects of all namespaces.")]
+Namespace = Annotated[
+    str, typer.Option("-n", "--namespace", metavar="NAME", description="Only objects of this namespace.")
+]
+Name = Annotated[str, typer.Argument(metavar="NAME", description="Only the object with this name.")]
+AllNamespaces = Annotated[bool, typer.Option("-A", "--all-namespaces", description="Objects of all namespaces.")]
 
 
 @commands.command("ls")
 def ls(
     file: options.SnapshotFile,
-    resource: Annotated[str, typer.Argument(metavar="KIND", help="For example pods; default: count each kind.")] = "",
+    resource: Annotated[
+        str, typer.Argument(metavar="KIND", description="For example pods; default: count each kind.")
+    ] = "",
     name: Name = "",
     namespace: Namespace = "",
     everywhere: AllNamespaces = False,
@@ -56,7 +60,9 @@ def ls(
 @commands.command("get")
 def get(
     file: options.SnapshotFile,
-    what: Annotated[str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: the whole namespace.")] = "",
+    what: Annotated[
+        str, typer.Argument(metavar="WHAT", description="KIND or KIND/NAME; default: the whole namespace.")
+    ] = "",
     name: Name = "",
     namespace: Namespace = "",
     everywhere: AllNamespaces = False,
@@ -65,13 +71,13 @@ def get(
     out: Annotated[
         str,
         typer.Option(
-            "-o", "--output", metavar="FORMAT", help="yaml, json or raw.", autocompletion=one_of(*OUTPUT_FORMATS)
+            "-o", "--output", metavar="FORMAT", description="yaml, json or raw.", autocompletion=one_of(*OUTPUT_FORMATS)
         ),
     ] = "yaml",
     for_apply: Annotated[
-        bool, typer.Option("--for-apply", help="Omit the fields and objects that the cluster generates.")
+        bool, typer.Option("--for-apply", description="Omit the fields and objects that the cluster generates.")
     ] = False,
-    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", description="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
@@ -113,8 +119,8 @@ def _join_kind_and_name(kind: str, name: str) -> str:
 def diff(
     old: options.SnapshotFile,
     new: options.SnapshotFile,
-    values: Annotated[bool, typer.Option("--values", help="Also show which fields changed, and how.")] = False,
-    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    values: Annotated[bool, typer.Option("--values", description="Also show which fields changed, and how.")] = False,
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", description="Show the values of Secrets.")] = False,
     encryption_config: options.EncryptionConfig = None,
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,

@@ -83,11 +83,11 @@ Inventory = Annotated[
         show_envvar=False,
         show_default=False,
         default_factory=lambda: Path(DEFAULT_INVENTORY),
-        help=f"File that lists the cluster's hosts, written by `init`; default: {DEFAULT_INVENTORY}.",
+        description=f"File that lists the cluster's hosts, written by `init`; default: {DEFAULT_INVENTORY}.",
     ),
 ]
 InventoryOverride = Annotated[
-    Path | None, typer.Option("-i", "--inventory", metavar=FILE, help="Inventory to use instead of the plan's.")
+    Path | None, typer.Option("-i", "--inventory", metavar=FILE, description="Inventory to use instead of the plan's.")
 ]
 OptionalInventory = Annotated[
     Path | None,
@@ -97,47 +97,53 @@ OptionalInventory = Annotated[
         metavar=FILE,
         envvar=complete.INVENTORY_VARIABLE,
         show_envvar=False,
-        help="Inventory; needed to read a file or the WAL on a master.",
+        description="Inventory; needed to read a file or the WAL on a master.",
     ),
 ]
-SnapshotFile = Annotated[str, typer.Argument(metavar=FILE, help="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")]
+SnapshotFile = Annotated[
+    str, typer.Argument(metavar=FILE, description="FILE, sftp://..., s3://... or, with -i, MASTER:PATH.")
+]
 SnapshotOption = Annotated[
     str | None,
     typer.Option(
         "--snapshot",
         metavar=LOCATION,
-        help="etcd snapshot: FILE, HOST:PATH, an sftp:// or s3:// URL, DIR/ (its newest backup), "
+        description="etcd snapshot: FILE, HOST:PATH, an sftp:// or s3:// URL, DIR/ (its newest backup), "
         "or `latest` (the newest scheduled backup).",
     ),
 ]
-SnapshotArgument = Annotated[str | None, typer.Argument(metavar=LOCATION, help="The same as --snapshot.")]
+SnapshotArgument = Annotated[str | None, typer.Argument(metavar=LOCATION, description="The same as --snapshot.")]
 OptionalSnapshot = Annotated[
-    str | None, typer.Option("--snapshot", metavar=LOCATION, help="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
+    str | None, typer.Option("--snapshot", metavar=LOCATION, description="Snapshot FILE, MASTER:PATH, DIR/ or latest.")
 ]
 Identity = Annotated[
     Path | None,
-    typer.Option("--identity", metavar=FILE, help="Private key (age or SSH) for an encrypted backup."),
+    typer.Option("--identity", metavar=FILE, description="Private key (age or SSH) for an encrypted backup."),
 ]
-EncryptTo = Annotated[list[str] | None, typer.Option(metavar="KEY", help="Encrypt for this public key (age or SSH).")]
+EncryptTo = Annotated[
+    list[str] | None, typer.Option(metavar="KEY", description="Encrypt for this public key (age or SSH).")
+]
 Strategy = Annotated[
     str,
     typer.Option(
         metavar=NAME,
-        help="How to restore: `manual` runs etcdutl for you; `aided` uses Kublr's agent (the default on Kublr).",
+        description="How to restore: `manual` runs etcdutl for you; `aided` uses Kublr's agent (the default on Kublr).",
         callback=choice_validator("aided", "manual"),
         autocompletion=complete.one_of("aided", "manual"),
     ),
 ]
 Etcdutl = Annotated[
     Path | None,
-    typer.Option("--etcdutl", metavar=FILE, help="etcdutl binary to upload to the masters, for the manual strategy."),
+    typer.Option(
+        "--etcdutl", metavar=FILE, description="etcdutl binary to upload to the masters, for the manual strategy."
+    ),
 ]
 Override = Annotated[
     list[str] | None,
     typer.Option(
         "--override",
         metavar=NAME,
-        help="Continue even if this preflight check fails. The error shows the check's name.",
+        description="Continue even if this preflight check fails. The error shows the check's name.",
         callback=_validate_overrides,
         autocompletion=complete.override_names,
     ),
@@ -147,33 +153,36 @@ Unhashed = Annotated[
     typer.Option(
         "--override",
         metavar="unhashed",
-        help="Accept a backup without a sha256, such as a copied member/snap/db.",
+        description="Accept a backup without a sha256, such as a copied member/snap/db.",
         callback=choice_validator("unhashed"),
         autocompletion=complete.one_of("unhashed"),
     ),
 ]
 EncryptionConfig = Annotated[
     str | None,
-    typer.Option("--encryption-config", metavar="FILE", help="The API server's EncryptionConfiguration."),
+    typer.Option("--encryption-config", metavar="FILE", description="The API server's EncryptionConfiguration."),
 ]
 HostTimeout = Annotated[
     str,
     typer.Option(
-        metavar="PERIOD", callback=_parsed_by(parse_host_timeout), help="Timeout for queries to a host; default: 60s."
+        metavar="PERIOD",
+        callback=_parsed_by(parse_host_timeout),
+        description="Timeout for queries to a host; default: 60s.",
     ),
 ]
 SalvageFrom = Annotated[
-    str | None, typer.Option("--from", metavar="HOST[:DIR]", help="Salvage only from this master, or from DIR on it.")
+    str | None,
+    typer.Option("--from", metavar="HOST[:DIR]", description="Salvage only from this master, or from DIR on it."),
 ]
 TakeOver = Annotated[
     str,
     typer.Option(
         metavar="RUN",
-        help="Replace a run that cannot finish. `status` shows its id.",
+        description="Replace a run that cannot finish. `status` shows its id.",
         autocompletion=complete.run_ids,
     ),
 ]
-Json = Annotated[bool, typer.Option("--json", help="Print JSON on standard output.")]
+Json = Annotated[bool, typer.Option("--json", description="Print JSON on standard output.")]
 Verbose = Annotated[
     int,
     typer.Option(
@@ -181,47 +190,51 @@ Verbose = Annotated[
         "--verbose",
         count=True,
         show_default=False,
-        help="Show more detail, with the commands for each host; -vv adds the scripts.",
+        description="Show more detail, with the commands for each host; -vv adds the scripts.",
     ),
 ]
-Steps = Annotated[bool, typer.Option("--steps", help="Show every step of the plan.")]
+Steps = Annotated[bool, typer.Option("--steps", description="Show every step of the plan.")]
 RequireHealthy = Annotated[
-    bool, typer.Option("--require-healthy", help="Fail the check unless the cluster is healthy.")
+    bool, typer.Option("--require-healthy", description="Fail the check unless the cluster is healthy.")
 ]
 Protect = Annotated[
     bool,
     typer.Option(
         "--protect/--no-protect",
         show_default=False,
-        help="With --no-protect, Jobs and CronJobs may repeat their work, and a database whose primary is unknown is "
-        "not fenced.",
+        description="With --no-protect, Jobs and CronJobs may repeat their work, and a database whose primary is "
+        "unknown is not fenced.",
     ),
 ]
 RequireApplications = Annotated[
-    bool, typer.Option("--require-healthy", help="Exit with 20 if the workloads are not ready afterwards.")
+    bool, typer.Option("--require-healthy", description="Exit with 20 if the workloads are not ready afterwards.")
 ]
-Quiet = Annotated[bool, typer.Option("-q", "--quiet", help="Hide progress.")]
-Diff = Annotated[bool, typer.Option("--diff", help="List every object that will be deleted, reverted or recreated.")]
+Quiet = Annotated[bool, typer.Option("-q", "--quiet", description="Hide progress.")]
+Diff = Annotated[
+    bool, typer.Option("--diff", description="List every object that will be deleted, reverted or recreated.")
+]
 Confirm = Annotated[
     str | None,
     typer.Option(
         "--confirm",
         metavar="CLUSTER",
-        help="Skip the prompt by giving the cluster's name.",
+        description="Skip the prompt by giving the cluster's name.",
         autocompletion=complete.cluster_name,
     ),
 ]
-DryRun = Annotated[bool, typer.Option("-n", "--dry-run", help="Show the plan and exit.")]
+DryRun = Annotated[bool, typer.Option("-n", "--dry-run", description="Show the plan and exit.")]
 Run = Annotated[
     str | None,
-    typer.Argument(help="Run id; default: the run that has locked the masters.", autocompletion=complete.run_ids),
+    typer.Argument(
+        description="Run id; default: the run that has locked the masters.", autocompletion=complete.run_ids
+    ),
 ]
 LimitRate = Annotated[
     str,
     typer.Option(
         "--limit-rate",
         metavar="RATE",
-        help="Limit the upload rate, in bytes per second: 800K, 2.5M or 1G.",
+        description="Limit the upload rate, in bytes per second: 800K, 2.5M or 1G.",
         callback=_parsed_by(parse_rate),
     ),
 ]
@@ -229,7 +242,7 @@ VolumesDone = Annotated[
     bool,
     typer.Option(
         "--volumes-done",
-        help="Confirm that the data on the PVs is restored; skips the pause that the inventory sets for that.",
+        description="Confirm that the data on the PVs is restored; skips the pause that the inventory sets for that.",
     ),
 ]
 Late = Annotated[
@@ -237,7 +250,7 @@ Late = Annotated[
     typer.Option(
         "--late",
         metavar="HOST",
-        help="Skip this master for now; a later `resume` restores it.",
+        description="Skip this master for now; a later `resume` restores it.",
         autocompletion=complete.master_names,
     ),
 ]
@@ -246,14 +259,16 @@ Without = Annotated[
     typer.Option(
         "--without",
         metavar="HOST",
-        help="Exclude a permanently lost master or worker.",
+        description="Exclude a permanently lost master or worker.",
         autocompletion=complete.master_names,
     ),
 ]
 Gone = Annotated[
     list[str] | None,
     typer.Option(
-        "--gone", metavar="MEMBER", help="Exclude a lost etcd member that is not in the inventory, by name or peer URL."
+        "--gone",
+        metavar="MEMBER",
+        description="Exclude a lost etcd member that is not in the inventory, by name or peer URL.",
     ),
 ]
 Destroyed = Annotated[
@@ -261,7 +276,7 @@ Destroyed = Annotated[
     typer.Option(
         "--destroyed",
         metavar="HOST",
-        help="Confirm, without a prompt, that this excluded master will never boot from its old disk.",
+        description="Confirm, without a prompt, that this excluded master will never boot from its old disk.",
         autocompletion=complete.master_names,
     ),
 ]
@@ -272,18 +287,20 @@ At = Annotated[
     typer.Option(
         "--at",
         metavar="POINT",
-        help="Replay etcd's WAL (its log of writes) up to a revision, a time, `end`, "
+        description="Replay etcd's WAL (its log of writes) up to a revision, a time, `end`, "
         "or just before an object's deletion (before:KIND/NAME).",
         autocompletion=complete.one_of("end", "before:namespace/"),
     ),
 ]
 Wal = Annotated[
     list[Path] | None,
-    typer.Option("--wal", metavar="DIR", help="Read the WAL from this local directory instead of the masters."),
+    typer.Option("--wal", metavar="DIR", description="Read the WAL from this local directory instead of the masters."),
 ]
 
 
 Etcd = Annotated[
     Path | None,
-    typer.Option("--etcd", metavar=FILE, help="etcd binary for a WAL replay; default: from PATH, or a master's."),
+    typer.Option(
+        "--etcd", metavar=FILE, description="etcd binary for a WAL replay; default: from PATH, or a master's."
+    ),
 ]

@@ -33,7 +33,7 @@ Override = Annotated[
     typer.Option(
         "--override",
         metavar="NAME",
-        help="Continue even if this preflight check fails. The error shows the check's name.",
+        description="Continue even if this preflight check fails. The error shows the check's name.",
         callback=_validate_overrides,
         autocompletion=one_of(*_OVERRIDES),
     ),
@@ -44,7 +44,7 @@ ExportFormat = Annotated[
         "-o",
         "--output",
         metavar="yaml",
-        help="Only print the objects that would be created.",
+        description="Only print the objects that would be created.",
         autocompletion=one_of("yaml"),
     ),
 ]
@@ -53,23 +53,30 @@ ExportFormat = Annotated[
 @commands.command(cls=GroupedOptionsCommand)
 def changes(
     what: Annotated[
-        str, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME; default: all but leases and events.")
+        str, typer.Argument(metavar="WHAT", description="KIND or KIND/NAME; default: all but leases and events.")
     ] = "",
     namespace: Annotated[
-        str, typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace.")
+        str, typer.Option("-n", "--namespace", metavar="NAME", description="Only objects of this namespace.")
     ] = "",
-    deleted: Annotated[bool, typer.Option("--deleted", help="Only deletions.")] = False,
+    deleted: Annotated[bool, typer.Option("--deleted", description="Only deletions.")] = False,
     since: Annotated[
-        str, typer.Option("--since", metavar="TIME", help="Only changes since a time (14:02), or within a period (2h).")
+        str,
+        typer.Option(
+            "--since", metavar="TIME", description="Only changes since a time (14:02), or within a period (2h)."
+        ),
     ] = "",
-    every_write: Annotated[bool, typer.Option("--all", help="List every write, including controllers'.")] = False,
-    diff: Annotated[bool, typer.Option("--diff", help="Show each change as a diff of the object's YAML.")] = False,
-    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="Show the values of Secrets.")] = False,
+    every_write: Annotated[
+        bool, typer.Option("--all", description="List every write, including controllers'.")
+    ] = False,
+    diff: Annotated[
+        bool, typer.Option("--diff", description="Show each change as a diff of the object's YAML.")
+    ] = False,
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", description="Show the values of Secrets.")] = False,
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar="LOCATION", help="Backup that supplies values older than the WAL."),
+        typer.Option("--snapshot", metavar="LOCATION", description="Backup that supplies values older than the WAL."),
     ] = None,
     encryption_config: options.EncryptionConfig = None,
     identity: options.Identity = None,
@@ -107,38 +114,44 @@ def changes(
 def recover(
     inventory: options.Inventory,
     what: Annotated[
-        list[str] | None, typer.Argument(metavar="WHAT", help="KIND or KIND/NAME...; default: the whole namespace.")
+        list[str] | None,
+        typer.Argument(metavar="WHAT", description="KIND or KIND/NAME...; default: the whole namespace."),
     ] = None,
     snapshot: options.SnapshotOption = None,
     undo: Annotated[
-        str, typer.Option("--undo", metavar="FIRST-LAST", help="Undo the action with these revisions; see `changes`.")
+        str,
+        typer.Option(
+            "--undo", metavar="FIRST-LAST", description="Undo the action with these revisions; see `changes`."
+        ),
     ] = "",
     at: options.At = "",
     wal: options.Wal = None,
     namespace: Annotated[
         list[str] | None,
-        typer.Option("-n", "--namespace", metavar="NAME", help="Only objects of this namespace; repeatable."),
+        typer.Option("-n", "--namespace", metavar="NAME", description="Only objects of this namespace; repeatable."),
     ] = None,
     labels: Annotated[
         str,
-        typer.Option("-l", "--selector", metavar="LABELS", help="Only objects with these labels: app=web,tier!=db."),
+        typer.Option(
+            "-l", "--selector", metavar="LABELS", description="Only objects with these labels: app=web,tier!=db."
+        ),
     ] = "",
     replaces: Annotated[
-        bool, typer.Option("--replace", help="Overwrite live objects that differ, even newer ones.")
+        bool, typer.Option("--replace", description="Overwrite live objects that differ, even newer ones.")
     ] = False,
     keeps_immutable: Annotated[
-        bool, typer.Option("--keep-immutable", help="With --replace or --undo: revert only the mutable fields.")
+        bool, typer.Option("--keep-immutable", description="With --replace or --undo: revert only the mutable fields.")
     ] = False,
     empty_volumes: Annotated[
-        bool, typer.Option("--empty-volumes", help="Give a PVC an empty volume if its PV is gone.")
+        bool, typer.Option("--empty-volumes", description="Give a PVC an empty volume if its PV is gone.")
     ] = False,
     kubeconfig: Annotated[
         Path | None,
-        typer.Option("--kubeconfig", metavar="FILE", help="Reach the cluster with kubectl instead of SSH."),
+        typer.Option("--kubeconfig", metavar="FILE", description="Reach the cluster with kubectl instead of SSH."),
     ] = None,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Show the plan and exit.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", description="Show the plan and exit.")] = False,
     out: ExportFormat = "",
-    show_secrets: Annotated[bool, typer.Option("--show-secrets", help="With -o: print Secrets, too.")] = False,
+    show_secrets: Annotated[bool, typer.Option("--show-secrets", description="With -o: print Secrets, too.")] = False,
     encryption_config: options.EncryptionConfig = None,
     override: Override = None,
     confirm: options.Confirm = None,

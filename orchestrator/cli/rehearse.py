@@ -18,23 +18,23 @@ def rehearse(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
     on: Annotated[
-        str | None, typer.Option("--on", metavar="HOST", help="Rehearse on HOST, using its etcd binary.")
+        str | None, typer.Option("--on", metavar="HOST", description="Rehearse on HOST, using its etcd binary.")
     ] = None,
-    api: Annotated[bool, typer.Option("--api", help="Also read all objects through an API server.")] = False,
+    api: Annotated[bool, typer.Option("--api", description="Also read all objects through an API server.")] = False,
     etcd: Annotated[
         Path | None,
-        typer.Option("--etcd", metavar="DIR", help="Directory with etcd and etcdutl; default: PATH."),
+        typer.Option("--etcd", metavar="DIR", description="Directory with etcd and etcdutl; default: PATH."),
     ] = None,
     kube_apiserver: Annotated[
         Path | None,
-        typer.Option("--kube-apiserver", metavar="FILE", help="API server binary to use; default: from PATH."),
+        typer.Option("--kube-apiserver", metavar="FILE", description="API server binary to use; default: from PATH."),
     ] = None,
     image: Annotated[
-        list[str] | None, typer.Option("--image", metavar="IMAGE", help="Extract the binaries from this image.")
+        list[str] | None, typer.Option("--image", metavar="IMAGE", description="Extract the binaries from this image.")
     ] = None,
     encryption_config: options.EncryptionConfig = None,
     report: Annotated[
-        Path | None, typer.Option("--report", metavar="DIR", help="Write a report: HTML, Markdown, JSON.")
+        Path | None, typer.Option("--report", metavar="DIR", description="Write a report: HTML, Markdown, JSON.")
     ] = None,
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,

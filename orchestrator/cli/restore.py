@@ -18,14 +18,15 @@ commands = typer.Typer()
 Salvage = Annotated[
     bool,
     typer.Option(
-        "--salvage", help="Restore from the newest etcd data that survives on the masters; no snapshot is needed."
+        "--salvage",
+        description="Restore from the newest etcd data that survives on the masters; no snapshot is needed.",
     ),
 ]
 WithSecrets = Annotated[
     bool,
     typer.Option(
         "--with-secrets",
-        help="Also rebuild masters that have lost their certificates, keys and manifests, "
+        description="Also rebuild masters that have lost their certificates, keys and manifests, "
         "from the backup's secrets archive or, on kubeadm, a copy of `pki` near any snapshot, such as a cron job's.",
     ),
 ]
@@ -33,7 +34,7 @@ WithSettings = Annotated[
     bool,
     typer.Option(
         "--with-settings",
-        help="Also revert the control plane's static pod manifests to the snapshot's, to undo an upgrade.",
+        description="Also revert the control plane's static pod manifests to the snapshot's, to undo an upgrade.",
     ),
 ]
 
@@ -50,7 +51,9 @@ def check(
     take_over: options.TakeOver = "",
     compare_data: Annotated[
         bool,
-        typer.Option("--compare-data", help="Compare the members' data even if it is large; pauses etcd's writes."),
+        typer.Option(
+            "--compare-data", description="Compare the members' data even if it is large; pauses etcd's writes."
+        ),
     ] = False,
     require_healthy: options.RequireHealthy = False,
     host_timeout: options.HostTimeout = "",
@@ -93,10 +96,12 @@ def plan(
     at: options.At = "",
     wal: options.Wal = None,
     etcd: options.Etcd = None,
-    out: Annotated[Path | None, typer.Option("-o", "--out", metavar="FILE", help="Save the plan for `apply`.")] = None,
+    out: Annotated[
+        Path | None, typer.Option("-o", "--out", metavar="FILE", description="Save the plan for `apply`.")
+    ] = None,
     runbook: Annotated[
         Path | None,
-        typer.Option("--runbook", metavar="FILE", help="Save the plan as commands to run manually (Markdown)."),
+        typer.Option("--runbook", metavar="FILE", description="Save the plan as commands to run manually (Markdown)."),
     ] = None,
     strategy: options.Strategy = "",
     etcdutl: options.Etcdutl = None,
@@ -107,10 +112,10 @@ def plan(
     take_over: options.TakeOver = "",
     diff: options.Diff = False,
     summary: Annotated[
-        bool, typer.Option("--summary", help="Show the phases without their steps (the default).")
+        bool, typer.Option("--summary", description="Show the phases without their steps (the default).")
     ] = False,
     detailed_exitcode: Annotated[
-        bool, typer.Option("--detailed-exitcode", help="Exit with 2 on success, as Terraform does for changes.")
+        bool, typer.Option("--detailed-exitcode", description="Exit with 2 on success, as Terraform does for changes.")
     ] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -244,7 +249,7 @@ def restore(
 
 @commands.command()
 def apply(
-    planfile: Annotated[Path, typer.Argument(help="Plan saved by `plan -o`.")],
+    planfile: Annotated[Path, typer.Argument(description="Plan saved by `plan -o`.")],
     inventory: options.InventoryOverride = None,
     identity: options.Identity = None,
     destroyed: options.Destroyed = None,

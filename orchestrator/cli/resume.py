@@ -68,7 +68,7 @@ def restart_workers(
         str,
         typer.Option(
             metavar=options.NAME,
-            help="reboot, pods or services; default: the inventory's.",
+            description="reboot, pods or services; default: the inventory's.",
             callback=options.choice_validator("reboot", "pods", "services"),
             autocompletion=complete.one_of("reboot", "pods", "services"),
         ),
@@ -113,16 +113,19 @@ def restart_workers(
 @commands.command()
 def join(
     host: Annotated[
-        str, typer.Argument(help="Master whose etcd member is new or has failed.", autocompletion=complete.master_names)
+        str,
+        typer.Argument(
+            description="Master whose etcd member is new or has failed.", autocompletion=complete.master_names
+        ),
     ],
     inventory: options.Inventory,
     gone: Annotated[
         list[str] | None,
-        typer.Option("--gone", metavar="MEMBER", help="Lost etcd member that the new machine replaces."),
+        typer.Option("--gone", metavar="MEMBER", description="Lost etcd member that the new machine replaces."),
     ] = None,
     dry_run: options.DryRun = False,
     etcd: Annotated[
-        Path | None, typer.Option(metavar=options.FILE, help="etcd binary for a new member; default: its own.")
+        Path | None, typer.Option(metavar=options.FILE, description="etcd binary for a new member; default: its own.")
     ] = None,
     override: options.Override = None,
     confirm: options.Confirm = None,
@@ -153,5 +156,5 @@ def join(
 
 commands.command(
     "reinit",
-    help="Alias of `join`.\n\nExample: orchestrator reinit master-2 -i cluster.yml",
+    description="Alias of `join`.\n\nExample: orchestrator reinit master-2 -i cluster.yml",
 )(join)

@@ -15,11 +15,11 @@ commands = typer.Typer()
 @commands.command()
 def salvage(
     inventory: options.Inventory,
-    to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create; must end in .db.")],
+    to: Annotated[Path, typer.Option("--to", metavar="FILE", description="File to create; must end in .db.")],
     only: options.SalvageFrom = None,
     snapshot: Annotated[
         str | None,
-        typer.Option("--snapshot", metavar="LOCATION", help="Backup to consider besides the scheduled ones."),
+        typer.Option("--snapshot", metavar="LOCATION", description="Backup to consider besides the scheduled ones."),
     ] = None,
     etcd: options.Etcd = None,
     override: options.Unhashed = "",
@@ -54,7 +54,9 @@ def put_back(
     archive: Annotated[
         str,
         typer.Option(
-            "--from", metavar=options.LOCATION, help="Secrets archive or its backup; `latest` or DIR/ for the newest."
+            "--from",
+            metavar=options.LOCATION,
+            description="Secrets archive or its backup; `latest` or DIR/ for the newest.",
         ),
     ],
     identity: options.Identity = None,

@@ -15,46 +15,50 @@ from orchestrator.errors import UsageError
 
 def schedule(
     inventory: options.Inventory,
-    every: Annotated[str, typer.Option("--every", metavar="PERIOD", help="Interval, such as 90m, 6h or daily.")] = "6h",
+    every: Annotated[
+        str, typer.Option("--every", metavar="PERIOD", description="Interval, such as 90m, 6h or daily.")
+    ] = "6h",
     on: Annotated[
-        int | None, typer.Option("--on", metavar="N", min=1, help="How many masters take backups; by default up to 2.")
+        int | None,
+        typer.Option("--on", metavar="N", ge=1, description="How many masters take backups; by default up to 2."),
     ] = None,
     keep: Annotated[
         int | None,
         typer.Option(
             "--keep",
             metavar="N",
-            min=1,
-            help="Backups to keep on each master; by default 28, or all within --keep-days.",
+            ge=1,
+            description="Backups to keep on each master; by default 28, or all within --keep-days.",
         ),
     ] = None,
     keep_days: Annotated[
         str | None,
-        typer.Option("--keep-days", metavar="DAYS", help="Delete backups older than this, such as 14 or 2w."),
+        typer.Option("--keep-days", metavar="DAYS", description="Delete backups older than this, such as 14 or 2w."),
     ] = None,
     folder: Annotated[
-        str, typer.Option("--folder", metavar="PATH", help="Directory for the backups on the masters.")
+        str, typer.Option("--folder", metavar="PATH", description="Directory for the backups on the masters.")
     ] = "",
     encrypt_to: options.EncryptTo = None,
     with_secrets: Annotated[
-        bool, typer.Option("--with-secrets", help="Also save the masters' files and keys when they change.")
+        bool, typer.Option("--with-secrets", description="Also save the masters' files and keys when they change.")
     ] = False,
     verify: Annotated[
-        str, typer.Option("--verify", metavar="PERIOD", help="Test-restore the newest backup this often, e.g. 1w.")
+        str,
+        typer.Option("--verify", metavar="PERIOD", description="Test-restore the newest backup this often, e.g. 1w."),
     ] = "",
     wal: Annotated[
-        bool, typer.Option("--wal", help="Also archive etcd's WAL, to restore to any time between backups.")
+        bool, typer.Option("--wal", description="Also archive etcd's WAL, to restore to any time between backups.")
     ] = False,
     upload: Annotated[
         str | None,
-        typer.Option("--upload", metavar="COMMAND", help="Shell command that stores $FILE elsewhere as $NAME."),
+        typer.Option("--upload", metavar="COMMAND", description="Shell command that stores $FILE elsewhere as $NAME."),
     ] = None,
     unencrypted: Unencrypted = False,
     on_failure: Annotated[
-        str, typer.Option("--on-failure", metavar="UNIT", help="systemd unit to start if a backup fails.")
+        str, typer.Option("--on-failure", metavar="UNIT", description="systemd unit to start if a backup fails.")
     ] = "",
     remove: Annotated[
-        bool, typer.Option("--remove", help="Remove the schedule from all masters, but keep the backups.")
+        bool, typer.Option("--remove", description="Remove the schedule from all masters, but keep the backups.")
     ] = False,
     override: options.Override = None,
     dry_run: options.DryRun = False,
@@ -118,15 +122,18 @@ def schedule(
 
 def status(
     inventory: options.Inventory,
-    nagios: Annotated[bool, typer.Option("--nagios", help="Print one line for Nagios; exit 0, 1, 2 or 3.")] = False,
+    nagios: Annotated[
+        bool, typer.Option("--nagios", description="Print one line for Nagios; exit 0, 1, 2 or 3.")
+    ] = False,
     warn_after: Annotated[
-        str, typer.Option("--warn-after", metavar="PERIOD", help="With --nagios: backup age for WARNING.")
+        str, typer.Option("--warn-after", metavar="PERIOD", description="With --nagios: backup age for WARNING.")
     ] = "12h",
     critical_after: Annotated[
-        str, typer.Option("--critical-after", metavar="PERIOD", help="Backup age for CRITICAL.")
+        str, typer.Option("--critical-after", metavar="PERIOD", description="Backup age for CRITICAL.")
     ] = "1d",
     prometheus: Annotated[
-        Path | None, typer.Option("--prometheus", metavar="FILE", help="Write metrics to a node_exporter textfile.")
+        Path | None,
+        typer.Option("--prometheus", metavar="FILE", description="Write metrics to a node_exporter textfile."),
     ] = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,

@@ -22,7 +22,8 @@ def schema_names() -> list[str]:
 @commands.command()
 def schema(
     name: Annotated[
-        str, typer.Argument(help="inventory, saved-plan, or the kind of a JSON output.", autocompletion=schema_names)
+        str,
+        typer.Argument(description="inventory, saved-plan, or the kind of a JSON output.", autocompletion=schema_names),
     ],
 ) -> None:
     """Print the JSON Schema of a file format or of JSON output.

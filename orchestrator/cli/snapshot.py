@@ -13,7 +13,7 @@ from orchestrator.cli.groups import CommandGroup
 commands = typer.Typer(
     name="snapshot",
     cls=CommandGroup,
-    help="Verify, inspect or roll forward a snapshot. Does not change any cluster.",
+    description="Verify, inspect or roll forward a snapshot. Does not change any cluster.",
     no_args_is_help=True,
 )
 DEFAULT_TOKEN = "etcd-cluster"  # noqa: S105 - etcd's default cluster token, not a secret
@@ -51,11 +51,11 @@ def inspect(
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     initial_cluster: Annotated[
-        str | None, typer.Option(metavar="NAME=URL,...", help="Predict the member ids after a restore.")
+        str | None, typer.Option(metavar="NAME=URL,...", description="Predict the member ids after a restore.")
     ] = None,
-    token: Annotated[str, typer.Option(metavar="TOKEN", help="Cluster token.")] = DEFAULT_TOKEN,
+    token: Annotated[str, typer.Option(metavar="TOKEN", description="Cluster token.")] = DEFAULT_TOKEN,
     bump_revision: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Predict the HashKV after a revision bump of N.")
+        int | None, typer.Option(metavar="N", ge=1, description="Predict the HashKV after a revision bump of N.")
     ] = None,
     as_json: options.Json = False,
     quiet: options.Quiet = False,
@@ -78,18 +78,24 @@ def inspect(
 
 
 commands.command(
-    "status", help="An alias of `inspect`, named as in etcdutl.\n\nExample: orchestrator snapshot status backup.db"
+    "status",
+    description="An alias of `inspect`, named as in etcdutl.\n\nExample: orchestrator snapshot status backup.db",
 )(inspect)
 commands.add_typer(objects.commands)
 
 
 @commands.command("replay")
 def replay(
-    base: Annotated[str, typer.Argument(metavar="BASE", help="The base snapshot, in any form that `restore` accepts.")],
-    at: Annotated[
-        str, typer.Option("--at", metavar="POINT", help="Where to stop: a revision, a time, `end` or before:KIND/NAME.")
+    base: Annotated[
+        str, typer.Argument(metavar="BASE", description="The base snapshot, in any form that `restore` accepts.")
     ],
-    to: Annotated[Path, typer.Option("--to", metavar="FILE", help="File to create.")],
+    at: Annotated[
+        str,
+        typer.Option(
+            "--at", metavar="POINT", description="Where to stop: a revision, a time, `end` or before:KIND/NAME."
+        ),
+    ],
+    to: Annotated[Path, typer.Option("--to", metavar="FILE", description="File to create.")],
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
     etcd: options.Etcd = None,

@@ -16,11 +16,12 @@ commands = typer.Typer()
 def status(
     inventory: options.Inventory,
     run: options.Run = None,
-    watch: Annotated[bool, typer.Option("--watch", help="Follow the run until it is complete.")] = False,
+    watch: Annotated[bool, typer.Option("--watch", description="Follow the run until it is complete.")] = False,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
     verbose: Annotated[
-        int, typer.Option("-v", "--verbose", count=True, show_default=False, help="Show this laptop's journal, too.")
+        int,
+        typer.Option("-v", "--verbose", count=True, show_default=False, description="Show this laptop's journal, too."),
     ] = 0,
     quiet: options.Quiet = False,
 ) -> None:
@@ -82,7 +83,7 @@ def runs(
 def report(
     inventory: options.Inventory,
     run: Annotated[
-        str | None, typer.Argument(help="Run id; default: the newest run.", autocompletion=complete.run_ids)
+        str | None, typer.Argument(description="Run id; default: the newest run.", autocompletion=complete.run_ids)
     ] = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,

@@ -16,19 +16,20 @@ if TYPE_CHECKING:
 commands = typer.Typer()
 
 OpenRun = Annotated[
-    str | None, typer.Argument(help="Run id; default: the unfinished run.", autocompletion=complete.run_ids)
+    str | None, typer.Argument(description="Run id; default: the unfinished run.", autocompletion=complete.run_ids)
 ]
 RunToRollBack = Annotated[
     str | None,
     typer.Argument(
-        help="Run id; default: the unfinished run, or else the newest put-back or restore not yet undone.",
+        description="Run id; default: the unfinished run, or else the newest put-back or restore not yet undone.",
         autocompletion=complete.run_ids,
     ),
 ]
 RunToFinish = Annotated[
     str | None,
     typer.Argument(
-        help="Run id; default: the unfinished run, or else the newest that kept files.", autocompletion=complete.run_ids
+        description="Run id; default: the unfinished run, or else the newest that kept files.",
+        autocompletion=complete.run_ids,
     ),
 ]
 

@@ -7,11 +7,10 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
-from typing import TypeVar, overload
+from typing import overload
 
 from orchestrator.errors import UsageError
 
-T = TypeVar("T")
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
 _MAX_NAMES = 6
 _END_OF_9999_S = 253_402_300_799
@@ -143,7 +142,7 @@ def to_int(text: str) -> int: ...
 
 
 @overload
-def to_int(text: str, default: T) -> int | T: ...
+def to_int[T](text: str, default: T) -> int | T: ...
 
 
 def to_int(text: str, default: object = 0) -> object:

@@ -3,8 +3,6 @@
 Each distribution combines one way of running etcd with one way of running the control plane.
 """
 
-from types import MappingProxyType
-
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.distros.control_kublr import KublrControlPlane
 from orchestrator.distros.control_pods import StaticPodControlPlane
@@ -17,7 +15,7 @@ KUBLR = Distro(
     KublrEtcd(),
     KublrControlPlane(),
     new_master_instructions="let Kublr set up the machine first",
-    default_units=MappingProxyType({"kubelet": "kublr-kubelet", "runtime": "docker"}),
+    default_units=frozendict({"kubelet": "kublr-kubelet", "runtime": "docker"}),
     restart_ends_pods=True,
     other_machines_instructions=(
         "Kublr's agent sets up its own machines: let Kublr create the masters from the cluster's specification first, "

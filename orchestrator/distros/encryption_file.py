@@ -22,7 +22,7 @@ def read_encryption_rules(text: str) -> tuple[EncryptionRule, ...] | None:
         return tuple(
             EncryptionRule.of(entry["resources"], _keys(entry["providers"])) for entry in document["resources"]
         )
-    except (StopIteration, ValueError, LookupError, TypeError, AttributeError):
+    except StopIteration, ValueError, LookupError, TypeError, AttributeError:
         return None
 
 

@@ -10,7 +10,6 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import islice
-from types import MappingProxyType
 from typing import Any
 
 from orchestrator.core.hosts.etcd_config import DEFAULT_QUOTA_BYTES, NO_QUOTA_BYTES, EtcdConfig, Tls
@@ -84,7 +83,7 @@ def build_etcd_config(
     member_path: str,
     certificate: Callable[[str], str] = str,
     on_host: Callable[[str], str] = str,
-    aliases: Mapping[str, str] = MappingProxyType({}),
+    aliases: Mapping[str, str] = frozendict(),
     image: str = "",
     owner: str = "0:0",
     used_urls: Sequence[str] = (),

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from orchestrator.core.model.outcome import ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.placement import CARRIED_FILE
@@ -62,9 +62,6 @@ from orchestrator.engine.stop import StopState
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
 from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher, Workers
-
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
 
 
 @dataclass(slots=True)
@@ -468,15 +465,15 @@ class Coordinator:
             raise HaltedError(f"{self.stop.disk_error}: free some space", suggest_resume(self.plan.run))
 
 
-async def gather_staggered(
-    items: Iterable[_Item], run: Callable[[_Item], Awaitable[_Result]], clock: Clock, stagger_s: float = 0.0
-) -> list[_Result]:
+async def gather_staggered[Item, Result](
+    items: Iterable[Item], run: Callable[[Item], Awaitable[Result]], clock: Clock, stagger_s: float = 0.0
+) -> list[Result]:
     """Call ``run`` for all items concurrently, and return the results in the order of the items.
 
     With ``stagger_s``, each call starts when the previous one has finished or that many seconds have passed, whichever
     comes first. If the previous call fails during that wait, no more calls start. The first exception is propagated.
     """
-    running: list[asyncio.Future[_Result]] = []
+    running: list[asyncio.Future[Result]] = []
     for item in items:
         running.append(asyncio.ensure_future(run(item)))
         if stagger_s:

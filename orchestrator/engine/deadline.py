@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.timeouts import WORKERS_S
 from orchestrator.ports import Remote
 
-_Result = TypeVar("_Result")
 _TICK_S = 0.5
 """Time is counted in ticks. While the laptop is too busy to listen, at most one of them passes."""
 
@@ -28,7 +26,7 @@ class SharedDeadline:
     is_held_up: Callable[[str], bool] = lambda _: False
     _replies: int = 0
 
-    async def wait(self, host: str, work: Awaitable[_Result]) -> _Result | None:
+    async def wait[Result](self, host: str, work: Awaitable[Result]) -> Result | None:
         """Return the work's result. Cancel it and return None if the timeout expires or the host is unreachable."""
         replies = self._replies
         waited_s = 0.0
@@ -57,12 +55,12 @@ class SharedDeadline:
         return Output(None, failure=Failure.TIMEOUT, detail=detail, limit_s=self.limit_s)
 
 
-async def while_reachable(remote: Remote, work: Awaitable[_Result]) -> _Result | None:
+async def while_reachable[Result](remote: Remote, work: Awaitable[Result]) -> Result | None:
     """Return the result of work that may take long. Cancel it and return None if the host becomes unreachable."""
     return await _cancel_when(lambda: remote.is_unreachable, work)
 
 
-async def _cancel_when(is_over: Callable[[], bool], work: Awaitable[_Result]) -> _Result | None:
+async def _cancel_when[Result](is_over: Callable[[], bool], work: Awaitable[Result]) -> Result | None:
     task = asyncio.ensure_future(work)
     try:
         while True:

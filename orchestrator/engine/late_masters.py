@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from orchestrator.core.inventory.declared import LateMaster
 from orchestrator.core.model.outcome import ActionResult, Command
@@ -29,8 +29,6 @@ from orchestrator.core.timeouts import LATE_POLL_S, LATE_S, OVERDUE_S
 from orchestrator.engine.deadline import while_reachable
 from orchestrator.errors import HaltedError, Render, render_nothing
 from orchestrator.ports import Clock, Remote, Reporter
-
-_Result = TypeVar("_Result")
 
 
 @dataclass(slots=True)
@@ -88,9 +86,9 @@ class LateMasters:
         is_skipped = has_failed and self._try_skip(hosts, f"has failed ({results[-1]})")
         return () if is_skipped or await self._skip_unreachable(hosts) else results
 
-    async def wait_or_skip_late_masters(
-        self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, _Result]
-    ) -> _Result | None:
+    async def wait_or_skip_late_masters[Result](
+        self, phase: Phase, hosts: Collection[str], work: Coroutine[Any, Any, Result]
+    ) -> Result | None:
         """Await work on these hosts and return its result.
 
         If one of the hosts is skipped in the meantime, cancel the work and return None.

@@ -127,7 +127,7 @@ async def observe(
     results = {host.name: result for host, result in zip(hosts, gathered, strict=True)}
     if with_members:
         paths = member_paths_from_peers({name: each for name, each in results.items() if isinstance(each, HostFacts)})
-        await asyncio.gather(*map(relocate, paths, paths.values()))
+        await asyncio.gather(*map(relocate, paths, paths.values(), strict=True))
     facts_by_host = {name: result for name, result in results.items() if isinstance(result, HostFacts)}
     unreachable = {name: result for name, result in results.items() if not isinstance(result, HostFacts)}
     marked = await _mark_new_clusters(Membership(inventory, facts_by_host), connections, scripts, clock)
@@ -226,7 +226,7 @@ def _clock_offset_s(facts: dict[str, str], before: float, after: float) -> float
     try:
         upper_bound = float(facts["clock_first"]) - before
         lower_bound = float(facts["clock_last"]) - after
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return math.nan
     return max(lower_bound, 0.0) + min(upper_bound, 0.0)
 

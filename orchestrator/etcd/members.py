@@ -14,7 +14,7 @@ Source: etcd v3.6.14 server/etcdserver/api/etcdhttp/{peer,health,version}.go, se
 """
 
 from base64 import b64decode
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any, TypeForm
 
 from pydantic import (
     AliasPath,
@@ -30,7 +30,6 @@ from orchestrator.etcd.ids import hex_id
 from orchestrator.frozen import Frozen
 from orchestrator.reasons import json_fault, model_fault
 
-T = TypeVar("T")
 _SHOWN_CHARACTERS = 200
 _adapters: dict[object, TypeAdapter[Any]] = {}
 
@@ -54,7 +53,7 @@ def _from_base64(text: object) -> bytes:
 
 HexId = Annotated[str, BeforeValidator(_as_hex)]
 Bytes = Annotated[bytes, BeforeValidator(_from_base64)]
-BoundedList = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
+type BoundedList[T] = Annotated[tuple[T, ...], Field(fail_fast=True, max_length=20_000)]
 """A list of limited length, so that a huge response cannot exhaust memory: each item takes about a kilobyte."""
 
 
@@ -206,14 +205,14 @@ def parse_reads(body: str) -> dict[bytes, bytes]:
     return {pair.key: pair.value for read in reads for pair in read.kvs}
 
 
-def _adapter(kind: type[T]) -> TypeAdapter[T]:
+def _adapter[T](kind: TypeForm[T]) -> TypeAdapter[T]:
     """Return the cached validator of a type. Building one takes longer than parsing a hundred responses."""
     if kind not in _adapters:
         _adapters[kind] = TypeAdapter(kind)
     return _adapters[kind]
 
 
-def _parse(kind: type[T], path: str, body: str) -> T:
+def _parse[T](kind: TypeForm[T], path: str, body: str) -> T:
     try:
         return _adapter(kind).validate_python(from_json(body))  # `validate_json` copies its input into each error
     except ValidationError as error:

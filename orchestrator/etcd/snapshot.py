@@ -271,7 +271,7 @@ def _downgrade(value: bytes | None) -> str | None:
     try:
         downgrade: Any = json.loads(value or b"{}")
         return str(downgrade["target-version"]) if downgrade.get("enabled") else None
-    except (ValueError, KeyError, AttributeError, RecursionError):
+    except ValueError, KeyError, AttributeError, RecursionError:
         return None
 
 
@@ -308,7 +308,7 @@ def _raft_voters(database: bbolt.Database) -> set[str]:
     try:
         configuration = json.loads(_values(database, b"meta")[b"confState"])
         return set(map(hex_id, configuration["voters"]))
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return set()
 
 

@@ -10,7 +10,6 @@ import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import datetime
-from typing import TypeVar
 
 from orchestrator.etcd.live import MAX_VALUE_HEADER_BYTES, read_value
 from orchestrator.frozen import Frozen
@@ -34,8 +33,6 @@ from orchestrator.kubernetes.fields import (
 from orchestrator.kubernetes.leases import read_lease
 from orchestrator.kubernetes.registry import KeyCounter, KnownDirectory, parse_key
 from orchestrator.kubernetes.volumes import Pvc, Volume, read_pvc, read_volume
-
-T = TypeVar("T")
 
 _ENCRYPTED_PREFIX, _PREFIX_SEARCH_BYTES = (
     re.compile(re.escape(ENCRYPTED_PREFIX)),
@@ -138,7 +135,7 @@ class Contents(Frozen):
             keys.setdefault(use.resource, []).append(f"{use.provider} {use.key}".strip())
         return {resource: (*names, *((IDENTITY,) if plain[resource] > 0 else ())) for resource, names in keys.items()}
 
-    def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> "Contents":
+    def with_changes(self, values: Mapping[bytes, bytes | None], existing: Collection[bytes]) -> Contents:
         """Return the counts, Nodes and volumes after these writes. None deletes a key. Everything else is unchanged.
 
         ``existing`` has those of the keys that were live before.
@@ -218,7 +215,7 @@ class ContentsReader:
             tenants=self._folders.foreign_prefixes(prefix),
         )
 
-    def _values_of(self, prefix: bytes, kind: bytes, wanted: type[T]) -> list[T]:
+    def _values_of[T](self, prefix: bytes, kind: bytes, wanted: type[T]) -> list[T]:
         """Return the objects of the ``wanted`` type whose resource starts with ``kind``, sorted by key."""
         matches = sorted(
             (key, value)

@@ -12,14 +12,13 @@ from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping
 from datetime import UTC, datetime
 from functools import cache, lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import DecodeError
 
 from orchestrator.etcd.descriptors import message_classes
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_document
 
-_T = TypeVar("_T")
 Outline = Any
 Patch = Mapping[str, Any]
 """A JSON merge patch: None removes a field, and a list replaces the whole list. Keys such as "0" patch its items."""
@@ -412,14 +411,14 @@ def as_document(outline: Outline) -> dict[str, Any]:
     return document
 
 
-def cached_by_view(function: Callable[[Outline], _T], size: int = 4096) -> Callable[[Outline], _T]:
+def cached_by_view[T](function: Callable[[Outline], T], size: int = 4096) -> Callable[[Outline], T]:
     """Cache by the fields that a view has, which a workload's pods share. The argument loses its other fields."""
 
     @lru_cache(maxsize=size)
-    def decoding(message_class: Outline, fields: bytes) -> _T:
+    def decoding(message_class: Outline, fields: bytes) -> T:
         return function(message_class.FromString(fields))
 
-    def cached(outline: Outline) -> _T:
+    def cached(outline: Outline) -> T:
         outline.DiscardUnknownFields()
         return decoding(outline.__class__, outline.SerializeToString())
 

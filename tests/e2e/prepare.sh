@@ -13,7 +13,7 @@ if [ ! -f /etc/debian_version ]; then
     exit 1
 fi
 
-packages="openssh-server sudo busybox-static python3-venv"
+packages="openssh-server sudo busybox-static"
 if [ "${1:-}" = full ]; then
     packages="$packages age haproxy iproute2 tcsh fish groff-base chromium python3-swift"
 fi

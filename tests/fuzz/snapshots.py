@@ -36,7 +36,7 @@ def fuzz_one(data: bytes) -> None:
         read_stats(snapshot.database, snapshot.keys)
         predict_bump(snapshot.keys, 1000)
         reader.result()
-    except (SnapshotError, CorruptError):
+    except SnapshotError, CorruptError:
         if verdict.is_whole:
             raise RuntimeError("verify accepts the snapshot, but it cannot be read") from None
     else:

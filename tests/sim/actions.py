@@ -6,7 +6,7 @@ import asyncio
 from asyncio import Lock
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from orchestrator.core.model.outcome import (
     ActionOutcome,
@@ -20,7 +20,6 @@ from tests.sim.clock import VirtualClock
 from tests.sim.disk import Disk
 
 TIMED_OUT = 124
-T = TypeVar("T")
 ActionBody = Callable[["ScriptCall"], Awaitable[int]]
 
 
@@ -103,7 +102,7 @@ class HostActions:
         self._processes: set[asyncio.Task[Any]] = set()
         self.current_action = ""
 
-    def spawn(self, process: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    def spawn[T](self, process: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a process on this host. The process outlives the laptop, but not a power cut."""
         task = asyncio.create_task(process)
         self._processes.add(task)

@@ -9,9 +9,8 @@ from collections.abc import Callable, Coroutine
 from contextvars import Context
 from datetime import UTC, datetime, timedelta
 from heapq import heappop, heappush
-from typing import Any, TypeVar, TypeVarTuple
+from typing import Any, TypeVarTuple
 
-T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 EPOCH = datetime(2026, 11, 22, 3, 0, tzinfo=UTC)
 FOREVER_S = 10.0**6
@@ -65,7 +64,7 @@ class VirtualLoop(asyncio.SelectorEventLoop):
                 handle._run()
 
 
-def run_in_virtual_time(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_in_virtual_time[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run the coroutine in virtual time, then cancel any remaining tasks. Fail if a task has died unnoticed."""
     results: list[T] = []
     unnoticed: list[dict[str, Any]] = []

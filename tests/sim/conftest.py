@@ -1,11 +1,10 @@
 """Sample the fault injection points, and count the caught mutations in the test summary."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
-Point = TypeVar("Point")
 Sampler = Callable[..., Sequence[Any]]
 
 THINNING = 15
@@ -21,7 +20,7 @@ def sample(request: pytest.FixtureRequest) -> Sampler:
     if request.config.getoption("--all-points"):
         return lambda points, *_, **__: points
 
-    def thin(points: Sequence[Point], every: int, first: int, thinning: int = THINNING) -> Sequence[Point]:
+    def thin[Point](points: Sequence[Point], every: int, first: int, thinning: int = THINNING) -> Sequence[Point]:
         step = max(1, min(thinning * every, len(points)))
         return points[first % step :: step]
 

@@ -247,7 +247,7 @@ class InvariantChecker:
     def _is_old(self, host: SimHost, directory: str) -> bool:
         try:
             history = host.load(directory)
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return False
         return history.log == OLD and history.extends(self._live)
 

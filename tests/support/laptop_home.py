@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from tests.support.watching import paths_below
-
 
 def environment(home: Path) -> dict[str, str]:
     """Return an environment in which the command writes only under ``home``."""
@@ -15,4 +13,4 @@ def environment(home: Path) -> dict[str, str]:
 
 
 def leftover_files(home: Path) -> list[Path]:
-    return [path for path in paths_below(home) if not path.is_dir() or path.name.startswith("orchestrator-")]
+    return [path for path in home.rglob("*") if not path.is_dir() or path.name.startswith("orchestrator-")]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import threading
 import time
@@ -20,15 +19,6 @@ def wait_until(condition: Callable[[], object], within_s: float = TIMEOUT_S) -> 
     while not condition():
         assert time.monotonic() < deadline_s, f"the condition is still false after {within_s:.0f} s"
         time.sleep(0.01)
-
-
-def paths_below(directory: Path, pattern: str = "*") -> list[Path]:
-    """Return the paths at any depth that match ``pattern``.
-
-    Python 3.11's `Path.rglob` raises if a directory is renamed or removed during the walk, while `os.walk` skips it.
-    """
-    paths = (Path(parent, name) for parent, directories, files in os.walk(directory) for name in (*directories, *files))
-    return [path for path in paths if path.match(pattern)]
 
 
 def command_lines() -> list[str]:

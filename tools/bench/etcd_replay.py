@@ -39,7 +39,7 @@ def _has_finished(directory: Path) -> bool:
         try:
             connection.request("GET", "/members")
             return FINISHED_URL.encode() in connection.getresponse().read()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
 
 

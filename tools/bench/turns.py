@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
-from typing import TypeVar
-
-Round = TypeVar("Round")
 
 
-def run_in_turns(variants: Iterable[str], run_round: Callable[[str], Round], rounds: int) -> list[Round]:
+def run_in_turns[Round](variants: Iterable[str], run_round: Callable[[str], Round], rounds: int) -> list[Round]:
     """Run all rounds. The first variant rotates, so that a change in the machine's load affects all of them equally."""
     names = list(variants)
     results = []

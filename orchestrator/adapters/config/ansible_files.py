@@ -84,7 +84,7 @@ def add_ansible_cfg_defaults(inventory: AnsibleInventory, directory: Path) -> li
     path, warnings = _find_ansible_cfg(), []
     try:
         parser.read_string(read_text(path, "file") if path else "")
-    except (UsageError, configparser.Error):
+    except UsageError, configparser.Error:
         parser.clear()
         warnings.append(f"{path}: cannot be read")
     for name, (section, key, variable) in _CONFIG_SETTINGS.items():

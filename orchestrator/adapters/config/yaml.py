@@ -59,7 +59,7 @@ def read_yaml(text: str, *, as_ansible: bool = False) -> MarkedDocument:
         return _failed_document(mark, f"character U+{error.character:04X} is not allowed in YAML")
     except TooLargeError:
         return _failed_document(Mark(1, 1), _TOO_MANY)
-    except (TooDeepError, RecursionError):
+    except TooDeepError, RecursionError:
         return _failed_document(Mark(1, 1), _TOO_DEEP)
     return MarkedDocument(data, reader.keys, reader.values, tuple(reader.faults))
 

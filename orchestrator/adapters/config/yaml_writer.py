@@ -75,5 +75,5 @@ def _text_event(text: str) -> yaml.ScalarEvent:
 
 def _scalar_event(tag: str, text: str, style: str | None) -> yaml.ScalarEvent:
     """Tell the emitter whether the text has the right type without quotes, and with them."""
-    plain_tag = _RESOLVER.resolve(yaml.ScalarNode, text, (True, False))  # type: ignore[no-untyped-call]
+    plain_tag = _RESOLVER.resolve(yaml.ScalarNode, text, (True, False))
     return yaml.ScalarEvent(None, tag, (plain_tag == tag, tag == _TEXT_TAG), text, style=style)

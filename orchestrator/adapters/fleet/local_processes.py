@@ -56,7 +56,7 @@ class LocalProcesses:
         try:
             async with asyncio.timeout(limit_s):
                 result = await worker.run_task(task)
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             worker.process.join()
             raise TaskLostError(f"its process exited without a result (exit {worker.process.exitcode})") from None
         except BaseException:
@@ -90,7 +90,7 @@ class _Worker:
                 with suppress(TimeoutError):
                     async with asyncio.timeout(CLEANUP_S):
                         return await _wait_readable(self.process.sentinel)
-        except (ProcessLookupError, ConnectionError):
+        except ProcessLookupError, ConnectionError:
             return None
         finally:
             self.process.kill()

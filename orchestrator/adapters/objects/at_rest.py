@@ -126,7 +126,7 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
             for name in _DECRYPTORS
             for key in (provider.get(name) or {}).get("keys") or ()
         )
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         raise UsageError(
             f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
         ) from None
@@ -168,7 +168,7 @@ def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
 def _decrypt_gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
     try:
         return AESGCM(secret).decrypt(data[:_GCM_NONCE_BYTES], data[_GCM_NONCE_BYTES:], etcd_key)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         return b""
 
 

@@ -102,7 +102,7 @@ class TemporaryApiServer:
             self._connection.request("GET", path, headers={**self._headers, "Accept": media_type})
             response = self._connection.getresponse()
             return response.status, response.read().decode("utf-8", "replace")
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             if self._connection:
                 self._connection.close()
             return 0, ""

@@ -178,7 +178,7 @@ class TemporaryEtcd:
         try:
             connection.request("GET", path, body)
             return connection.getresponse().read().decode("utf-8", "replace")
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return ""
         finally:
             connection.close()

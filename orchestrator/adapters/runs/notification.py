@@ -52,7 +52,7 @@ def _post(address: str, report: Mapping[str, Any]) -> str:
     except OSError as error:
         cause = error.reason if isinstance(error, urllib.error.URLError) else error
         return cause if isinstance(cause, str) else reason_for(cause, "no response")
-    except (ValueError, http.client.HTTPException):
+    except ValueError, http.client.HTTPException:
         return "the address is not a valid URL, or the response is not HTTP"
 
 

@@ -16,10 +16,10 @@ import time
 import zlib
 from collections import deque
 from collections.abc import AsyncGenerator, AsyncIterator
+from compression import zstd
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
-from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.transfer.relay import TransferCompression
 from orchestrator.ports import PushSource
 

@@ -98,7 +98,7 @@ async def _authenticate(
             config=None,
             known_hosts=check.revoked_keys_only,
             server_host_key_algs=check.algorithms,
-            tunnel=tunnel,
+            tunnel=tunnel,  # type: ignore[arg-type]  # asyncssh's protocol for it is private
             sock=sock,
             proxy_command=None,
             client_keys=keys or None,

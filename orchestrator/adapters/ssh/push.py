@@ -143,7 +143,7 @@ class Pusher:
             async for chunk in self._source.chunks(offset):
                 try:
                     await self._shell.with_stall_timeout(upload.write(chunk))
-                except (asyncssh.Error, OSError):
+                except asyncssh.Error, OSError:
                     break
                 offset += len(chunk)
                 if progress is not None:

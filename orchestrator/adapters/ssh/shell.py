@@ -15,7 +15,6 @@ import re
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from enum import Enum
-from typing import TypeVar
 
 import asyncssh
 
@@ -87,7 +86,6 @@ MAX_TRIES = 5
 _PACKET_BYTES = 300
 """What SSH adds to a call, through a bastion."""
 
-T = TypeVar("T")
 Authenticate = Callable[[str], contextlib.AbstractAsyncContextManager[str]]
 """Takes the user's name, and yields the host's sudo password; see ``PasswordGate.trial``."""
 
@@ -361,7 +359,7 @@ class Shell:
             self._sessions.abort()
         raise self.unreachable_error(f"no response to {name}")
 
-    async def with_stall_timeout(self, operation: Awaitable[T]) -> T:
+    async def with_stall_timeout[T](self, operation: Awaitable[T]) -> T:
         """Await the transfer of one chunk of a file, and return its result. Raises SshError if it takes too long."""
         try:
             async with self.timeout(self.timeouts.stall_s):

@@ -13,7 +13,7 @@ import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import IO, Any, TypeVar
+from typing import IO, Any
 
 from orchestrator.adapters.config.text_file import decode_text
 from orchestrator.adapters.listing import suggest_listing
@@ -29,7 +29,6 @@ _PUBLIC_KEY = re.compile(r"(age1[0-9a-z]+|ssh-[0-9a-z]+ [A-Za-z0-9+/]+={0,2})(?=
 """Matches a public key, without the comment that may follow an SSH key."""
 _PEM_START = re.compile(r"-----BEGIN [A-Z ]+-----")
 _MAX_KEY_FILE_BYTES = 1 << 20
-T = TypeVar("T")
 
 
 def read_recipients(arguments: Iterable[str]) -> tuple[Any, ...]:
@@ -167,7 +166,7 @@ class _ErrorRecordingFile:
     def flush(self) -> None:
         self._call(self._file.flush)
 
-    def _call(self, operation: Callable[..., T], *arguments: object) -> T:
+    def _call[T](self, operation: Callable[..., T], *arguments: object) -> T:
         try:
             return operation(*arguments)
         except OSError as error:

@@ -56,10 +56,9 @@ def walk_tar(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | Non
     Raises ValueError, and the errors of tarfile.
     """
     reader = _HeaderReader(file, _MAX_TAR_HEADER_BYTES)
-    with tarfile.open(fileobj=cast(IO[bytes], reader), mode="r:") as archive:
+    # Without `stream`, tarfile keeps every entry for a later look-up by name.
+    with tarfile.TarFile(fileobj=cast(IO[bytes], reader), stream=True) as archive:
         while entry := archive.next():
-            # tarfile keeps every entry for a later look-up by name. Before Python 3.13, no option turns that off.
-            archive.members.clear()  # type: ignore[attr-defined]
             _check_headers(archive, entry)
             with reader.between_headers():
                 yield entry, archive.extractfile(entry) if entry.isfile() else None

@@ -14,6 +14,7 @@ import tarfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from compression import zstd
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Any
@@ -34,7 +35,6 @@ from orchestrator.adapters.stores.file_type import (
 )
 from orchestrator.adapters.stores.skipped_content import LINK, Layer, SkippedContent, SkippedMember, detect_content_type
 from orchestrator.adapters.stores.spool import cannot_write_error, create_private_file
-from orchestrator.adapters.zstandard import zstd
 from orchestrator.core.backups.catalog import EncodedFile, FileFingerprint
 from orchestrator.core.backups.foreign import ListedFile, Skipped, SnapshotLikelihood
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError

@@ -180,7 +180,7 @@ class ObjectStoreFiles:
         try:
             await obstore.head_async(self._store, key)
         # Without the permission to list, S3 reports a missing object as "access denied".
-        except (FileNotFoundError, PermissionDeniedError):
+        except FileNotFoundError, PermissionDeniedError:
             return
         raise NameTakenError(f"{self._location.scheme}://{self._location.bucket}/{key}")
 
@@ -264,7 +264,7 @@ class ObjectStoreFiles:
             try:
                 size_bytes = (await obstore.head_async(self._store, key))["size"]
             # Without the permission to list, S3 reports a missing object as "access denied".
-            except (FileNotFoundError, PermissionDeniedError):
+            except FileNotFoundError, PermissionDeniedError:
                 return None
             return b"".join([chunk async for chunk in self._download(key)]) if size_bytes <= MAX_CHECKSUM_BYTES else b""
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
@@ -53,8 +52,6 @@ _USUAL_UNLISTED_NODES = 500
 ListStore = Callable[[], Awaitable[Mapping[str, StoredBackup]]]
 """Lists a further place with backups, by address. It is called only if the diagnosis may need one."""
 ReadHistory = Callable[[Cluster], Awaitable[RunHistory]]
-_Key = TypeVar("_Key", bound=str | tuple[str, str])
-_Answer = TypeVar("_Answer")
 
 
 def first_observations(
@@ -244,12 +241,12 @@ async def _with_files_read(cluster: Cluster, observations: Observations, host: s
     return replace(observations, symptoms={**observations.symptoms, key: replace(symptoms, reading=reading)})
 
 
-async def ask(
-    cluster: Cluster, queries: Mapping[_Key, Script], read: Callable[[Mapping[str, str]], _Answer]
-) -> dict[_Key, _Answer]:
+async def ask[Key: str | tuple[str, str], Answer](
+    cluster: Cluster, queries: Mapping[Key, Script], read: Callable[[Mapping[str, str]], Answer]
+) -> dict[Key, Answer]:
     """Run each query on the host that its key starts with. A failed query does not produce a result."""
     hosts = [key if isinstance(key, str) else key[0] for key in queries]
-    outputs = await asyncio.gather(*map(cluster.query, hosts, queries.values()))
+    outputs = await asyncio.gather(*map(cluster.query, hosts, queries.values(), strict=True))
     answers = {}
     for key, host, output in zip(queries, hosts, outputs, strict=True):
         if output.exit_code == 0:

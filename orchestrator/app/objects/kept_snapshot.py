@@ -60,7 +60,7 @@ class KeptSnapshot:
         try:
             content = read_file(self._record_path, MAX_GENERATED_BYTES)
             record = validate_stored(_Record, load_stored(content, _RECORD_FORMAT))
-        except (OSError, FormatError):
+        except OSError, FormatError:
             return None
         return Unrecovered(frozenset(record.objects), frozenset(record.recovered), frozenset(record.commands))
 

@@ -148,7 +148,11 @@ class _RecoveryPlanner:
         items, refused = await self._dry_run([*await self._with_live_pvcs(items), *await self._rebindings(items)])
         unreadable = await self._plan_unreadable(selection)
         ordered = sort_for_writing(
-            (*map(self._with_changed_fields, items), *unreadable, *map(RecoveryItem, skips, skips.values()))
+            (
+                *map(self._with_changed_fields, items),
+                *unreadable,
+                *map(RecoveryItem, skips, skips.values(), strict=True),
+            )
         )
         written_keys = (item.key for item in ordered if item.action in (RecoveryAction.CREATE, RecoveryAction.REPLACE))
         unknown = {key: self.source.unknown_fields[key] for key in written_keys if self.source.unknown_fields.get(key)}

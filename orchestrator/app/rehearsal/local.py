@@ -10,7 +10,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import quote
 
 from orchestrator.adapters.rehearsal.api_server import ApiServerBinary, TemporaryApiServer, find_api_server
@@ -39,8 +38,6 @@ from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.ports import Reporter
-
-T = TypeVar("T")
 
 _POLL_S = 0.05
 
@@ -139,7 +136,7 @@ def _hash_kv(member: TemporaryEtcd) -> HashKv | None:
         return None
 
 
-def _wait_for(poll: Callable[[], T | None], member: TemporaryEtcd, timeout_s: float, client: str = "") -> T:
+def _wait_for[T](poll: Callable[[], T | None], member: TemporaryEtcd, timeout_s: float, client: str = "") -> T:
     """Call ``poll`` until it returns a value, and return that value.
 
     ``client`` names the awaited process, unless that process is etcd itself. Raises OrchestratorError if the process

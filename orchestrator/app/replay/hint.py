@@ -64,7 +64,7 @@ async def describe_at_end(
     deadline_s = asyncio.get_running_loop().time() + _MAX_FETCH_S
     try:
         end = await find_end(base, WalAccess(sources, cluster.reporter, cluster, deadline_s=deadline_s))
-    except (TimeoutError, OrchestratorError):
+    except TimeoutError, OrchestratorError:
         return UNCERTAIN_HINT
     if end is None:
         return ""

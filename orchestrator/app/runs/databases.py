@@ -15,7 +15,7 @@ from orchestrator.core.health.databases import (
     report_location,
     workloads_of,
 )
-from orchestrator.core.health.lists import Item, ListError, Object
+from orchestrator.core.health.lists import ListError, Object
 from orchestrator.core.health.statuses import WorkloadName
 from orchestrator.core.health.workloads import Hosts, PodOutlook
 from orchestrator.core.hosts.api_calls import MERGE_PATCH, ApiRequest
@@ -62,7 +62,7 @@ def locate_report(leader: Leader) -> tuple[str, str]:
     return f"{group}/namespaces/{quote(leader.namespace, safe='')}/{resource}", name
 
 
-async def _read(api: RestoredApi, path: str, name: str, read_item: Callable[[Object], Item]) -> list[Item]:
+async def _read[Item](api: RestoredApi, path: str, name: str, read_item: Callable[[Object], Item]) -> list[Item]:
     try:
         return await api.read_all(path, read_item, fieldSelector=f"metadata.name={name}")
     except ListError:  # the database is then reported as unconfirmed

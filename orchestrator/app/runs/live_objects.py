@@ -81,7 +81,7 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
     try:
         async with downloaded(cluster, facts.host, script, size_bytes, show_progress) as path:
             database = await asyncio.to_thread(open_snapshot, path, reader, allow_unhashed=True)
-    except (HostReadError, OrchestratorError):
+    except HostReadError, OrchestratorError:
         return None
     contents = reader.result()
     data = database.facts.model_copy(update=contents.cluster_facts)

@@ -27,7 +27,7 @@ async def suggest_backup(cluster: Cluster, plan: Plan) -> NextStep | None:
     queries = [
         query_script("observe/existing.sh", {"paths": (f"{host.paths.state}/wal-{name}.sh",)}) for host in masters
     ]
-    outputs = await asyncio.gather(*map(cluster.query, (host.name for host in masters), queries))
+    outputs = await asyncio.gather(*map(cluster.query, (host.name for host in masters), queries, strict=True))
     for host, output in zip(masters, outputs, strict=True):
         if output.exit_code == 0 and output.text.strip():
             return suggest_on_host(host.name, [f"systemctl start orchestrator-backup-{name}.service"], plan.inventory)

@@ -70,7 +70,7 @@ def _read_current_report(directory: Path, state: RunState) -> RunReport | None:
         report = read_report(read_file(directory / JSON_REPORT_FILE, MAX_GENERATED_BYTES))
     except NewerFormatError as error:
         raise UsageError(f"{directory / JSON_REPORT_FILE} is {error}") from error
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     is_newest = bool(report.attempts) and attempt_number(report.attempts[-1].attempt) == state.newest_attempt
     return report if is_newest and report.result else None

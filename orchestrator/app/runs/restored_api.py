@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from urllib.parse import urlencode
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.health.lists import Item, ListError, ListPage, Object, OversizedPageError, read_page
+from orchestrator.core.health.lists import ListError, ListPage, Object, OversizedPageError, read_page
 from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse, api_request_script, read_response_batch
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Failure
@@ -42,7 +42,7 @@ class RestoredApi:
     def page_query(self, host: str, page: str) -> Script:
         return list_query(self.plan, host, page)
 
-    async def read_all(self, path: str, read_item: Callable[[Object], Item], **query: str) -> list[Item]:
+    async def read_all[Item](self, path: str, read_item: Callable[[Object], Item], **query: str) -> list[Item]:
         items: list[Item] = []
         size = PAGE_SIZE
         for _ in range(_MAX_PAGES):
@@ -61,7 +61,7 @@ class RestoredApi:
             query["continue"] = page.next_token
         raise ListError("the list has too many pages or objects")
 
-    async def read_page(
+    async def read_page[Item](
         self, path: str, read_item: Callable[[Object], Item], size: int, **query: str
     ) -> ListPage[Item]:
         host = self.hosts[0]

@@ -125,7 +125,10 @@ async def query_api_servers(
         scripts[host] = without_counts(scripts[host])
     responses = []
     for server in await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s):
-        responses.append(server.with_counts_from(counted[server.host]) if server.host in counted else server)
+        if server.host in counted:
+            responses.append(server.with_counts_from(counted[server.host]))
+        else:
+            responses.append(server)
     return tuple(responses)
 
 
@@ -144,7 +147,7 @@ async def _poll_until_live(
             newer = await _query_all(
                 cluster, {host: without_watch(script) for host, script in scripts.items()}, show_progress=False
             )
-            responses = tuple(map(ApiServerResponses.with_renewals_from, newer, responses))
+            responses = tuple(map(ApiServerResponses.with_renewals_from, newer, responses, strict=True))
         # This is not an `else`: the short query may reveal a failed server or Node, and a full query must confirm that.
         if server_failures(plan, responses):
             responses = await _query_all(cluster, scripts)
@@ -175,7 +178,10 @@ async def evaluate_with_recounts(
         )
         evidence = evidence and await recount_objects(cluster, plan, evidence)
         served = evaluate_api_servers(
-            plan, tuple(map(ApiServerResponses.with_renewals_from, newer, responses)), verified_hash, evidence
+            plan,
+            tuple(map(ApiServerResponses.with_renewals_from, newer, responses, strict=True)),
+            verified_hash,
+            evidence,
         )
     return served, evidence
 

@@ -25,7 +25,7 @@ def read_object(objects: OutlineStore, kind: str, name: str) -> dict[str, Any]:
     """Return the whole object, which is empty if it is missing or unreadable."""
     try:
         return read_schema().decode(objects.plain_value(kind, name)).value
-    except (ObjectError, ValueError):
+    except ObjectError, ValueError:
         return {}
 
 

@@ -110,7 +110,7 @@ class Cluster:
         try:
             if others:
                 self.connections.update(await self.log_in(others, are_needed))
-            await asyncio.gather(*map(self._await_login, logins, logins.values()))
+            await asyncio.gather(*map(self._await_login, logins, logins.values(), strict=True))
         finally:
             for login in logins.values():
                 login.cancel()

@@ -12,12 +12,9 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import FrameType
-from typing import TypeVar
 
 from orchestrator.core.text import format_duration, printable
 from orchestrator.reasons import reason_for
-
-_Result = TypeVar("_Result")
 
 _WATCHDOG_SIGNAL = signal.SIGURG
 """Nothing else uses this signal."""
@@ -31,7 +28,7 @@ class Unavailable:
     reason: str
 
 
-async def optional(work: Awaitable[_Result], limit_s: float) -> _Result | Unavailable:
+async def optional[Result](work: Awaitable[Result], limit_s: float) -> Result | Unavailable:
     try:
         with _watchdog(limit_s * 1.1):
             async with asyncio.timeout(limit_s):
@@ -52,10 +49,10 @@ def log_failure(error: Exception) -> str:
 class OptionalWorkExecutor(ThreadPoolExecutor):
     """The event loop's executor. A command would wait at its end for a hung thread, so optional work gets daemons."""
 
-    def submit(self, function: Callable[..., _Result], /, *args: object, **kwargs: object) -> Future[_Result]:
+    def submit[Result](self, function: Callable[..., Result], /, *args: object, **kwargs: object) -> Future[Result]:
         if _is_overdue.get() is None:  # the caller is not optional work
             return super().submit(function, *args, **kwargs)
-        future: Future[_Result] = Future()
+        future: Future[Result] = Future()
         future.set_running_or_notify_cancel()
 
         def run() -> None:

@@ -12,13 +12,11 @@ from contextlib import contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 from types import FrameType
-from typing import TypeVar
 
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.screen.wrapping import fit_line
 from orchestrator.engine.stop import StopState, record_signal
 
-_Result = TypeVar("_Result")
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _IGNORE_TYPING_S = 15
 
@@ -69,7 +67,7 @@ class stop_on_signals:  # noqa: N801 - used as a statement
         )
 
 
-async def unless_interrupted(work: Awaitable[_Result], stop: StopState, *, will_prompt: bool) -> _Result | None:
+async def unless_interrupted[Result](work: Awaitable[Result], stop: StopState, *, will_prompt: bool) -> Result | None:
     """Return None after Ctrl-C if a prompt follows. Otherwise the command must end: a script would go on."""
     try:
         return await work

@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.layout import print_warning
@@ -64,7 +63,6 @@ LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 Schedules = tuple[dict[str, MasterSchedule], dict[str, str]]
 """The result of ``query_schedules``."""
 
-_Place = TypeVar("_Place", bound=Location)
 _USUAL_HOST_DIRECTORY = "/var/backups"
 """KubeKey and kubespray store their backups below this directory."""
 _HINT_S = 10
@@ -97,8 +95,8 @@ async def find_untrusted(directory: Location, names: Sequence[str], cluster: Clu
     return {}
 
 
-async def good_backups(
-    listings: Mapping[_Place, Sequence[StoredBackup]], cluster: Cluster | None
+async def good_backups[Place: Location](
+    listings: Mapping[Place, Sequence[StoredBackup]], cluster: Cluster | None
 ) -> tuple[dict[Location, StoredBackup], dict[str, str]]:
     """Return the good backups by their location, and the reason for each that an ordinary user could have written."""
     found: dict[Location, StoredBackup] = {}

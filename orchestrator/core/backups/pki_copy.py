@@ -42,7 +42,7 @@ def time_apart(copy: str, snapshot: str) -> timedelta:
     try:
         dates = ["{}-{}-{}T{:0>2}:{:0>2}".format(*_DATE.findall(path)[-1]) for path in (copy, snapshot)]
         return abs(datetime.fromisoformat(dates[0]) - datetime.fromisoformat(dates[1]))
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         stamps = re.findall(r"\d\d[-_.\d]{2,}\d\d", snapshot)
         return timedelta() if any(stamp in copy for stamp in stamps) else timedelta.max
 

@@ -52,7 +52,7 @@ def chart_objects(key: ObjectKey, record: Mapping[str, Any]) -> tuple[ChartObjec
         release = json.loads(zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(packed, _MAX_RELEASE_BYTES))
         manifests = [part.get("manifest", "") for part in (release, *(release.get("hooks") or ()))]
         return tuple(found for manifest in manifests for found in _objects_in(manifest, key.namespace))
-    except (AttributeError, KeyError, TypeError, ValueError, RecursionError, zlib.error):
+    except AttributeError, KeyError, TypeError, ValueError, RecursionError, zlib.error:
         return ()
 
 

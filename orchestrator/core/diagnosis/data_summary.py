@@ -165,5 +165,5 @@ def _without_status(value: bytes) -> bytes:
         metadata = wire.fields(wire.nested(body, METADATA.number))
         kept = [(number, content) for number, content in metadata if number != _MANAGED_FIELDS]
         return wire.encode(*kept) + wire.nested(body, SPEC.number)
-    except (ObjectError, wire.WireError):
+    except ObjectError, wire.WireError:
         return value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from orchestrator.core.hosts.api_calls import read_api_response
 from orchestrator.core.hosts.logs import parse_log
@@ -14,7 +14,6 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, MEMORY_LIMIT_MESSAGE, estimate_parse_memory
 
 Object = Mapping[str, Any]
-Item = TypeVar("Item")
 
 _OPERATORS = {"In": "{} in ({})", "NotIn": "{} notin ({})", "Exists": "{}", "DoesNotExist": "!{}"}
 
@@ -28,7 +27,7 @@ class OversizedPageError(ListError):
 
 
 @dataclass(frozen=True, slots=True)
-class ListPage(Generic[Item]):
+class ListPage[Item]:
     """``next_token`` is empty on the last page. ``at_s`` is the time on the host."""
 
     items: list[Item]
@@ -36,7 +35,7 @@ class ListPage(Generic[Item]):
     at_s: float
 
 
-def read_page(stdout: bytes, read_item: Callable[[Object], Item]) -> ListPage[Item]:
+def read_page[Item](stdout: bytes, read_item: Callable[[Object], Item]) -> ListPage[Item]:
     """Keep only what ``read_item`` takes from each object, since a cluster's pods fill gigabytes. Raises ListError."""
     try:
         text = b"".join(decompress_output(memoryview(stdout), MAX_OUTPUT_BYTES))

@@ -14,7 +14,6 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from types import MappingProxyType
 from typing import Protocol
 
 from orchestrator.core import timeouts
@@ -198,7 +197,7 @@ class Distro:
     etcd: EtcdSetup
     control: ControlPlaneSetup
     new_master_instructions: str
-    default_units: Mapping[str, str] = field(default_factory=lambda: MappingProxyType({}))
+    default_units: Mapping[str, str] = frozendict()
     restart_ends_pods: bool = False
     renewal: tuple[str, ...] = ()
     settings_instructions: str = ""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.kubernetes.fields import IDENTITY
@@ -80,10 +80,7 @@ class _ForResources(Protocol):
     def resources(self) -> tuple[str, ...]: ...
 
 
-_Entry = TypeVar("_Entry", bound=_ForResources)
-
-
-def covering(entries: Sequence[_Entry], resource: str) -> list[_Entry]:
+def covering[Entry: _ForResources](entries: Sequence[Entry], resource: str) -> list[Entry]:
     """Return the rules or keys with the most specific pattern for the ``resource`` of an ``ObjectKey``.
 
     If no known API serves the resource, any of them may apply.

@@ -213,7 +213,7 @@ def parse_run_lock(text: str, heartbeat_age: str) -> RunLock:
             return RunLock(run, attempt, laptop, taken_at, age_s)
     except NewerFormatError:
         return RunLock("unknown", "", f"unknown (its lock is {NEWER_RELEASE_MESSAGE})", "an unknown time", age_s)
-    except (ValueError, KeyError, AttributeError, RecursionError):
+    except ValueError, KeyError, AttributeError, RecursionError:
         pass
     return RunLock("unknown", "", "unknown (damaged lock)", "an unknown time", age_s)
 

@@ -254,7 +254,7 @@ def _split_assignment(text: str) -> tuple[str, str]:
     try:
         with warnings.catch_warnings(action="ignore"):
             return name, _as_text(ast.literal_eval(value))
-    except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError):
+    except ValueError, SyntaxError, TypeError, RecursionError, MemoryError:
         return name, value
 
 

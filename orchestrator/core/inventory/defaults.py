@@ -5,7 +5,7 @@ A default never counts as set by the operator, so a command that knows more abou
 
 from __future__ import annotations
 
-from typing import TypeVar, cast
+from typing import cast
 
 from orchestrator.core.inventory.declared import Policies, Restart, Volumes, WorkerPolicy
 from orchestrator.frozen import Frozen
@@ -13,14 +13,12 @@ from orchestrator.frozen import Frozen
 _WORKERS_FOR_BATCHES = 20
 _WORKERS_PER_FAILURE = 50
 
-_Policy = TypeVar("_Policy", bound=Frozen)
 
-
-def with_defaults(policy: _Policy, **defaults: object) -> _Policy:
+def with_defaults[Policy: Frozen](policy: Policy, **defaults: object) -> Policy:
     """Return the policy with these values for the keys that the operator has not set."""
     declared = policy.model_fields_set
     values = dict(policy) | {key: value for key, value in defaults.items() if key not in declared}
-    return cast(_Policy, type(policy).model_construct(set(declared), **values))
+    return cast(Policy, type(policy).model_construct(set(declared), **values))
 
 
 def default_restart(distribution: str) -> Restart:

@@ -49,7 +49,7 @@ class Scalar(str):
 
     yaml_type: str
 
-    def __new__(cls, text: str, yaml_type: str = "str") -> "Scalar":
+    def __new__(cls, text: str, yaml_type: str = "str") -> Scalar:
         """Create a scalar. Quoted text always has the type str."""
         scalar = super().__new__(cls, text)
         scalar.yaml_type = yaml_type

@@ -74,7 +74,7 @@ def pop_jumps(options: SshOptions, config: str) -> tuple[DraftHost, ...]:
             del options["proxyjump"]
             return tuple(DraftHost(host, host, user=user, port=port, config=config) for user, host, port in logins)
         return _pop_proxy_command(options) if "proxycommand" in options else ()
-    except (UsageError, ValueError):
+    except UsageError, ValueError:
         return ()
 
 

@@ -132,7 +132,7 @@ def time_within(timestamp: Json, between_s: tuple[float | None, float | None]) -
     earliest_s, latest_s = between_s
     try:
         time_s = to_unix_time(timestamp)
-    except (TypeError, ValueError, OverflowError):
+    except TypeError, ValueError, OverflowError:
         return None
     if earliest_s is None or time_s < earliest_s - _CLOCK_SLACK_S:
         return None

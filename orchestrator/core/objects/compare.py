@@ -39,7 +39,7 @@ def decide_action(
         return RecoveryItem(key, RecoveryAction.CONFLICT, live.message)
     try:
         return _compare(key, value, live.body, replaces=replace_existing)
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         return RecoveryItem(key, RecoveryAction.CONFLICT, "the API server returned an invalid object")
 
 

@@ -51,7 +51,7 @@ def is_same(one: Json, other: Json) -> bool:
     if isinstance(one, Mapping) and isinstance(other, Mapping):
         return all(is_same(one.get(name), other.get(name)) for name in one.keys() | other.keys())
     if isinstance(one, list) and isinstance(other, list):
-        return len(one) == len(other) and all(map(is_same, one, other))
+        return len(one) == len(other) and all(map(is_same, one, other, strict=True))
     return False
 
 

@@ -94,7 +94,8 @@ def manifest_for_apply(value: Mapping[str, Json]) -> dict[str, Json]:
         metadata["annotations"] = annotations
     else:
         metadata.pop("annotations", None)
-    manifest = {key: content for key, content in value.items() if key != "status"} | {"metadata": metadata}
+    manifest: dict[str, Json] = {key: content for key, content in value.items() if key != "status"}
+    manifest["metadata"] = metadata
     if not built_in_kind(value):
         return manifest
     spec = dict(manifest.get("spec") or {})

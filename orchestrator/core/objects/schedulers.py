@@ -48,7 +48,7 @@ def with_own_scheduler(pod: Object, controller: Object | None) -> dict[str, Json
         return _with_scheduler_of(pod, controller.get("spec", {}).get("template"))
     try:
         applied = json.loads(annotations_of(pod)[LAST_APPLIED_ANNOTATION])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return dict(pod)
     return _with_scheduler_of(pod, applied)
 

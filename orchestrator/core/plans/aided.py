@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from types import MappingProxyType
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
@@ -42,7 +41,7 @@ class AidedStrategy:
     bump: Bump | None = None
 
     needs_peer_names = False
-    titles = MappingProxyType({PhaseName.COMMIT: "schedule the restore"})
+    titles = frozendict({PhaseName.COMMIT: "schedule the restore"})
 
     @property
     def expected(self) -> RestoredState:

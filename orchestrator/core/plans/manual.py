@@ -15,7 +15,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from types import MappingProxyType
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
@@ -49,7 +48,7 @@ class ManualStrategy:
     origin: HostLocation | None = None
     bump: Bump | None = None
 
-    titles = MappingProxyType(
+    titles = frozendict(
         {
             PhaseName.STAGE: "restore the snapshot beside the current data on every master",
             PhaseName.COMMIT: "move the restored data into place",

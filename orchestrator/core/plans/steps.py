@@ -6,7 +6,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
@@ -18,8 +17,6 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Machine, Master, RunHost
 from orchestrator.core.runs.phases import PHASES
 from orchestrator.etcd.snapshot import SnapshotFacts
-
-Target = TypeVar("Target", bound=RunHost)
 
 
 def claim_phase(masters: Iterable[RunHost], laptop: str) -> Phase:
@@ -133,7 +130,7 @@ def probe_one(master: RunHost, call: Call, *, wait_s: float = 0.0) -> Probe:
     return Probe(looks=(Query(host=master.name, call=call),), wait_s=wait_s)
 
 
-def probe_all(
+def probe_all[Target: RunHost](
     masters: Iterable[Target], call: Callable[[Target], Exec | Script], *, wait_s: float = 0.0, dwell_s: float = 0.0
 ) -> Probe:
     queries = tuple(Query(host=master.name, call=call(master)) for master in masters)

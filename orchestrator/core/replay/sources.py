@@ -135,7 +135,7 @@ def parse_wal_listing(host: str, text: str) -> list[WalSource]:
 def _decode(text: str) -> bytes:
     try:
         return b"".join(decompress_output(memoryview(b64decode(text)), 2 * TAIL_BYTES))
-    except (binascii.Error, ValueError, ResponseError):
+    except binascii.Error, ValueError, ResponseError:
         return b""
 
 

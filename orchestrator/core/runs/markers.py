@@ -112,7 +112,7 @@ def parse_action_records(text: str) -> tuple[ActionRecord, ...]:
             continue
         try:
             records.append(_record(*words[1:]))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             records.append(ActionRecord(words[1], attempt_number(words[2]), ActionState.DIED, None))
     return tuple(records)
 

@@ -146,7 +146,7 @@ def _count_votes(worker: str, responses: Sequence[Output], restarted_at_s: int) 
     for output in responses:
         try:
             reason = _node_pending_reason(output, restarted_at_s)
-        except (KeyError, IndexError):
+        except KeyError, IndexError:
             faults.append("cannot read its Node: the response is incomplete")
         except (ResponseError, ObjectError, LookupError) as error:
             faults.append(f"cannot read its Node: {error}")

@@ -20,7 +20,6 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TypeVar
 
 from orchestrator.core.hosts.logs import log_message
 from orchestrator.core.model.frozen_text import KUBELET_EXIT
@@ -30,8 +29,6 @@ from orchestrator.core.verification.snapshot_hashes import missing_hash_reason
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_health
 
 MAX_REASON_CHARS = 200
-
-_Member = TypeVar("_Member")
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +173,7 @@ def has_member_files(files: str) -> bool:
     return has_database and has_wal
 
 
-def reasons_by_host(members: Mapping[str, _Member], explain: Callable[[_Member], str | None]) -> dict[str, str]:
+def reasons_by_host[Member](members: Mapping[str, Member], explain: Callable[[Member], str | None]) -> dict[str, str]:
     """Return what ``explain`` says about each member, without the members about which it says nothing."""
     reasons = {}
     for host, member in members.items():

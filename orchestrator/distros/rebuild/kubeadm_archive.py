@@ -172,7 +172,7 @@ def _configures_kubelet(file: HostFile) -> bool:
 def _without_provider_id(text: str) -> str:
     try:
         document = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return re.sub(r"(?m)^providerID:.*\n?", "", text)
     if not isinstance(document, dict) or "providerID" not in document:
         return text

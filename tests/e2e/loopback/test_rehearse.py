@@ -14,7 +14,7 @@ from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import MANIFESTS, ControlPlane
 from orchestrator.core.rehearsal.api import LIST_PAGE_SIZE
 from tests.support.laptop_home import environment, leftover_files
-from tests.support.watching import is_running, paths_below, started, wait_until
+from tests.support.watching import is_running, started, wait_until
 
 pytestmark = pytest.mark.full
 
@@ -110,7 +110,7 @@ def test_nothing_is_left_if_the_command_is_killed(folder: Path, tmp_path: Path) 
     home = tmp_path / "home"
     words = argv(folder, f"--encryption-config={folder}/encryption.yml")
     with started(words, env=environment(home)) as process:
-        wait_until(lambda: paths_below(home, "apiserver.crt"))
+        wait_until(lambda: list(home.rglob("apiserver.crt")))
         process.kill()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
     wait_until(lambda: not is_running(folder / "encryption.yml") and not is_running(home))

@@ -131,7 +131,7 @@ def run_scenario(scenario: ChaosScenario, scene: Scene, seed: int) -> bool:
     chaos_run = ChaosRun(scene, scenario, folder)
     try:
         end = chaos_run.run()
-    except (AssertionError, LabError):
+    except AssertionError, LabError:
         end = FAILED
         traceback.print_exc()  # without pytest, a plain assertion has no message
         print(f"chaos {scenario.number} did not end well, see {folder}", file=sys.stderr, flush=True)

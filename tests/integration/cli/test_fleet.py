@@ -18,7 +18,7 @@ from tests.integration.cli.fleet_command import argv
 from tests.support.fleets import backup_of, make_fleet
 from tests.support.json_schemas import assert_matches_schema
 from tests.support.laptop_home import environment, leftover_files
-from tests.support.watching import paths_below, started, wait_until
+from tests.support.watching import started, wait_until
 
 
 @pytest.fixture(scope="module")
@@ -156,7 +156,7 @@ def test_ctrl_c_leaves_nothing(snapshot: Path, tmp_path: Path) -> None:
     file, home = make_fleet(tmp_path / "fleet", ("hung",), snapshot), tmp_path / "home"
     hang(file, "hung")
     with started(argv("verify", file), env=environment(home), stderr=subprocess.PIPE) as process:
-        wait_until(lambda: paths_below(home, "spool-*"))
+        wait_until(lambda: list(home.rglob("spool-*")))
         process.send_signal(signal.SIGINT)
         _, stderr = process.communicate()
     assert process.returncode == 128 + signal.SIGINT

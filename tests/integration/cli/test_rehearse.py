@@ -11,7 +11,7 @@ import pytest
 
 from harness import snapshots
 from tests.support.laptop_home import environment, leftover_files
-from tests.support.watching import is_running, paths_below, started, wait_until
+from tests.support.watching import is_running, started, wait_until
 
 
 def argv(*words: str | Path) -> list[str]:
@@ -101,7 +101,7 @@ def test_nothing_is_left_if_the_command_is_killed(path: Path, tmp_path: Path) ->
     home = tmp_path / "home"
     words = [*argv(path)[:-1], str(snapshots.unresponsive_binaries(tmp_path / "programs"))]
     with started(words, env=environment(home)) as process:
-        wait_until(lambda: paths_below(home, snapshots.OTHER_SOCKET))
+        wait_until(lambda: list(home.rglob(snapshots.OTHER_SOCKET)))
         process.kill()
     wait_until(lambda: not any(home.glob("orchestrator-*")))
     wait_until(lambda: not is_running(home))

@@ -32,7 +32,7 @@ from orchestrator.engine.transfer import TransferManager
 from orchestrator.ports import PushSource
 from tests.integration.ssh.conftest import SHORT_TIMEOUTS, TEXTS, host, inventory
 from tests.integration.ssh.waiting import until
-from tests.support.watching import command_lines, paths_below, started
+from tests.support.watching import command_lines, started
 
 pytestmark = pytest.mark.e2e  # the relay writes below /run
 
@@ -147,7 +147,7 @@ async def site(request: pytest.FixtureRequest, servers: dict[str, Sshd], tmp_pat
 
 def leftovers(directory: Path) -> list[Path]:
     """Return the temporary files that a transfer should have removed."""
-    paths = [path for name in NAMES for path in paths_below(directory / name)]
+    paths = [path for name in NAMES for path in (directory / name).rglob("*")]
     return [path for path in paths if "relay." in str(path) or ".part" in str(path)] + [
         *Path("/run").glob(f"orchestrator-{RUN}-*")
     ]
@@ -427,7 +427,7 @@ async def test_byte_changed_on_one_host_does_not_reach_the_next(site: RelaySite)
     path = write_sample_file(site.directory / "source", 30_000_000)
 
     def flip() -> None:
-        for part in paths_below(site.directory / "two", "snapshot.db.part.*"):
+        for part in (site.directory / "two").rglob("snapshot.db.part.*"):
             with part.open("r+b") as file:
                 file.seek(1000)
                 file.write(b"?!")

@@ -110,9 +110,9 @@ def test_install_command_fits_the_system(systems: list[str], command: str) -> No
 
 
 def test_old_python_is_passed_over_unless_it_was_asked_for(machine: Machine) -> None:
-    old, new = install(machine.root / "bin", "3.12.0", "python3", "python3.12")
+    old, new = install(machine.root / "bin", "3.15.0", "python3", "python3.15")
     old.write_text("#!/bin/sh\nexit 1\n")
-    new.write_text('#!/bin/sh\n[ "$1" = -c ] || echo "3.12 $*"\n')
+    new.write_text('#!/bin/sh\n[ "$1" = -c ] || echo "3.15 $*"\n')
     create = ("/bin/sh", str(TOOLS / "venv.sh"), "create", "venv")
-    assert machine.run(*create).stdout == "3.12 -m venv --clear venv\n"
-    assert "error: Python 3.11 or newer is needed; tried: python3\n" in machine.run(*create, PYTHON="python3").stderr
+    assert machine.run(*create).stdout == "3.15 -m venv --clear venv\n"
+    assert "error: Python 3.15 or newer is needed; tried: python3\n" in machine.run(*create, PYTHON="python3").stderr

@@ -269,7 +269,7 @@ def read_live_pass(facts: Mapping[str, str], joining: str) -> WebhookPass | None
         objects += (json.loads(line) for line in facts.get("webhook_services", "").splitlines() if line)
         network = read_node_network(objects)
         obstacles = tuple(find_obstacles(objects, network))
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except ValueError, LookupError, TypeError, AttributeError, RecursionError:
         return None
     return WebhookPass(obstacles, network, has_conditions=True, joining=joining)
 

@@ -322,8 +322,10 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
             if any(leftovers.paths for leftovers in by_host.values()):
                 earlier_runs.append(name)
         names = join_names(earlier_runs)
-        others = (f"what was set aside by earlier runs that can no longer be rolled back: {names}",) if names else ()
-        others = (*others, *_describe_deleted_wals(target))
+        others = []
+        if names:
+            others.append(f"what was set aside by earlier runs that can no longer be rolled back: {names}")
+        others += _describe_deleted_wals(target)
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the data from before run {run}: that run can then no longer be rolled back", *others)

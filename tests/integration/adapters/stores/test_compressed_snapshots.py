@@ -14,6 +14,7 @@ import tarfile
 import tracemalloc
 import zipfile
 from collections.abc import Callable
+from compression import zstd
 from contextlib import suppress
 from functools import reduce
 from pathlib import Path
@@ -23,7 +24,6 @@ import pytest
 from orchestrator.adapters.stores import codec
 from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options, unpack
 from orchestrator.adapters.stores.file_type import is_readable_in_place
-from orchestrator.adapters.zstandard import zstd
 from orchestrator.errors import RefusedError, UsageError
 
 SNAPSHOT = (Path(__file__).parents[3] / "fuzz/corpus/kubernetes.db").read_bytes()
