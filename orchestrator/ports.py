@@ -9,18 +9,16 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequen
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.outcome import MAX_OUTPUT_BYTES, Output
-
-if TYPE_CHECKING:
-    from orchestrator.core.backups.catalog import BackupMetadata, FileFingerprint, StoredBackup
-    from orchestrator.core.backups.foreign import ListedFile
-    from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
-    from orchestrator.core.model.outcome import ActionOutcome, Command, SettleResult
-    from orchestrator.core.model.plan import Plan
-    from orchestrator.core.transfer.chains import Chain
+lazy from orchestrator.core.backups.catalog import BackupMetadata, FileFingerprint, StoredBackup
+lazy from orchestrator.core.backups.foreign import ListedFile
+lazy from orchestrator.core.hosts.api_calls import ApiRequest, ApiResponse
+lazy from orchestrator.core.model.outcome import ActionOutcome, Command, SettleResult
+lazy from orchestrator.core.model.plan import Plan
+lazy from orchestrator.core.transfer.chains import Chain
 
 Progress = Callable[[int], None]
 """A callback that receives the number of bytes transferred so far."""

@@ -7,7 +7,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.stores.atomic_file import atomic_file
 from orchestrator.adapters.stores.spool import cannot_write_error
@@ -25,9 +24,8 @@ from orchestrator.core.backups.locations import (
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.point import Point, parse_point
 from orchestrator.errors import UsageError, suggest_command
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.encryption_keys import KeySource
+lazy from orchestrator.app.replay.roll_forward import roll_forward
+lazy from orchestrator.app.session.encryption_keys import KeySource
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,8 +75,6 @@ async def load_snapshot(request: SnapshotRequest, session: Session, keys: KeySou
     """
     if not request.replay:
         return await load_stored(await locate_snapshot(request.location, session), request.identity, session)
-
-    from orchestrator.app.replay.roll_forward import roll_forward
 
     snapshot = await roll_forward(request.location, request.typed, request.identity, request.replay, keys, session)
     session.cleanup.enter_context(errors_with_original_name(snapshot))

@@ -9,6 +9,7 @@ from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.runs.leaders import StaleRunError
 from orchestrator.app.session.session import Session
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError
+lazy from orchestrator.app.stored_runs.undo import fence_and_replan, plan_undo
 
 
 def aborting_if_stale[Request, Result](
@@ -25,8 +26,6 @@ def aborting_if_stale[Request, Result](
 
 async def _abort(stale: StaleRunError, session: Session) -> OrchestratorError:
     """Return the error with which the command ends."""
-    from orchestrator.app.stored_runs.undo import fence_and_replan, plan_undo
-
     session.reporter.note(f"{stale.message}: aborting the run, which starts the API servers again")
     try:
         undo = await plan_undo(await session.cluster(), "abort", stale.run)

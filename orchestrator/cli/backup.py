@@ -13,6 +13,14 @@ from orchestrator.cli.groups import CommandGroup
 from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.cli.schedule import schedule, status
 from orchestrator.errors import UsageError, suggest_external
+lazy from orchestrator.adapters.screen.backup_tables import print_backups
+lazy from orchestrator.adapters.stores.codec import make_codec_options
+lazy from orchestrator.app.backups import listing
+lazy from orchestrator.app.backups.take import BackupRequest, take_backup
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.backups.locations import parse_destination
+lazy from orchestrator.core.backups.schedules import retention_days
 
 commands = typer.Typer(name="backup", cls=CommandGroup)
 commands.command("schedule", cls=GroupedOptionsCommand)(schedule)
@@ -60,13 +68,6 @@ def backup(
     if context.invoked_subcommand:
         return
 
-    from orchestrator.adapters.stores.codec import make_codec_options
-    from orchestrator.app.backups.take import BackupRequest, take_backup
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.backups.locations import parse_destination
-    from orchestrator.core.backups.schedules import retention_days
-
     help_step = suggest_external("orchestrator", "backup", "--help")
     if to is None:
         raise UsageError("specify the backup's destination with --to", help_step)
@@ -99,10 +100,5 @@ def list_backups(
 
     Example: orchestrator backup list ~/backups
     """
-    from orchestrator.adapters.screen.backup_tables import print_backups
-    from orchestrator.app.backups import listing
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-
     session = Session.for_files(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(listing.list_backups, place, session), session, as_json, print_backups)

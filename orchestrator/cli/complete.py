@@ -8,15 +8,14 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import typer
 
 from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
-
-if TYPE_CHECKING:
-    from orchestrator.core.inventory.inventory import Inventory
-
+lazy from orchestrator.adapters.config.inventory_file import load_inventory
+lazy from orchestrator.app.session.ids import cluster_directory
+lazy from orchestrator.core.inventory.inventory import Inventory
 
 INVENTORY_VARIABLE = "ORCHESTRATOR_INVENTORY"
 """The environment variable that names the inventory file."""
@@ -40,16 +39,12 @@ def one_of(*values: str) -> Completer:
 
 
 def _load_inventory(context: typer.Context) -> Inventory:
-    from orchestrator.adapters.config.inventory_file import load_inventory
-
     return load_inventory(
         Path(context.params.get("inventory") or os.environ.get(INVENTORY_VARIABLE) or DEFAULT_INVENTORY)
     )
 
 
 def _list_runs(context: typer.Context) -> Iterable[str]:
-    from orchestrator.app.session.ids import cluster_directory
-
     return sorted((path.name for path in cluster_directory(_load_inventory(context).cluster).iterdir()), reverse=True)
 
 

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from orchestrator.errors import UsageError, suggest_retry
-
-if TYPE_CHECKING:
-    from orchestrator.core.backups.plaintext import Plaintext
+lazy from orchestrator.core.backups.plaintext import Plaintext
 
 Unencrypted = Annotated[
     bool, typer.Option("--unencrypted", description="Allow a remote store to get every Secret in plain text.")
@@ -24,7 +22,5 @@ def refuse_contradiction(encrypt_to: Sequence[str] | None, unencrypted: bool) ->
 
 
 def choose_plaintext(unencrypted: bool) -> Plaintext:
-    from orchestrator.core.backups.plaintext import Plaintext
-
     # Python has no `sys.stdin` if a daemon has closed it.
     return Plaintext.choose(unencrypted=unencrypted, is_at_terminal=sys.stdin is not None and sys.stdin.isatty())

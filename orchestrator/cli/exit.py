@@ -28,6 +28,8 @@ from orchestrator.core.text import ADVISED_OPTION, name_commands
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
+lazy from orchestrator.app.runs.outage import record_down_components
+lazy from orchestrator.core.report.runs.result import CompletedRun
 
 _json_printed = False
 """Whether this command has printed its JSON document."""
@@ -74,8 +76,6 @@ async def _complete_error(error: OrchestratorError, command: str, session: Sessi
     if ADVISED_OPTION.search(error.message):  # commands share their checks, but not their options
         error.message = name_commands(error.message, foreign_options(command))
     if session.connected and session.connected.remotes:
-        from orchestrator.app.runs.outage import record_down_components
-
         await record_down_components(session.connected, error)
 
 
@@ -119,8 +119,6 @@ def show[Shown: Result | Document](
         else:
             printer(stdout_console(), result)
     except OSError as error:
-        from orchestrator.core.report.runs.result import CompletedRun
-
         if not isinstance(result, CompletedRun):
             raise
         with suppress(OSError):  # a failure to print must not change the exit code of a run

@@ -15,6 +15,15 @@ from orchestrator.cli.encryption import Unencrypted, choose_plaintext
 from orchestrator.core.timeouts import FLEET_JOB_S
 from orchestrator.core.times import parse_period
 from orchestrator.errors import UsageError, suggest_retry
+lazy from orchestrator.adapters.config.fleet_file import load_fleet
+lazy from orchestrator.adapters.screen.backup_tables import print_fleet
+lazy from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
+lazy from orchestrator.app.fleet.namesakes import with_namesakes
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.cli.choices import foreign_options, render, typed_choices
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.inventory.fleet import choose_clusters
+lazy from orchestrator.core.report.fleet import FleetAction
 
 commands = typer.Typer()
 ACTIONS = ("check", "backup", "verify", "rehearse", "status")
@@ -69,16 +78,6 @@ def fleet(
 
     Example: orchestrator fleet verify fleet.yml --label stage=prod
     """
-    from orchestrator.adapters.config.fleet_file import load_fleet
-    from orchestrator.adapters.screen.backup_tables import print_fleet
-    from orchestrator.app.fleet.dispatch import FleetRequest, run_fleet
-    from orchestrator.app.fleet.namesakes import with_namesakes
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.choices import foreign_options, render, typed_choices
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.inventory.fleet import choose_clusters
-    from orchestrator.core.report.fleet import FleetAction
-
     if require_healthy and action != "check":
         raise UsageError("--require-healthy is only for `fleet check`", suggest_retry(require_healthy=False))
     if unencrypted and action != "backup":

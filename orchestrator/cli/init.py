@@ -9,6 +9,11 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.core.option_values import DEFAULT_INVENTORY
+lazy from orchestrator.app.init import command as use_case
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.inventory.ansible_roles import GroupChoice
 
 commands = typer.Typer()
 
@@ -61,12 +66,6 @@ def init(
 
     Example: orchestrator init ops@10.0.0.11
     """
-    from orchestrator.app.init import command as use_case
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.inventory.ansible_roles import GroupChoice
-
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
     groups = None
     if masters or workers:

@@ -12,6 +12,8 @@ import warnings
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Annotated, Any, NoReturn
+lazy import logging
+lazy import shlex
 
 import typer
 
@@ -19,6 +21,10 @@ from orchestrator.cli.groups import LazyGroup, find_repeated_option
 from orchestrator.cli.startup import is_completing, pause_garbage_collection, resume_garbage_collection
 from orchestrator.cli.streams import flush_and_exit, prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external
+lazy from orchestrator import __version__
+lazy from orchestrator.adapters.debug_log import start_log
+lazy from orchestrator.cli.exit import fail, log_crash
+lazy from orchestrator.cli.version import show_version
 
 app = typer.Typer(
     name="orchestrator",
@@ -38,8 +44,6 @@ app = typer.Typer(
 
 def _print_version(is_requested: bool) -> None:
     if is_requested:
-        from orchestrator.cli.version import show_version
-
         show_version()
         raise typer.Exit
 
@@ -93,8 +97,6 @@ def main() -> None:
         _fail(OrchestratorError(f"cannot {operation}: {error.strerror}"))
     except Exception as error:  # Typer's usage errors share no public base class
         if not hasattr(error, "format_message"):
-            from orchestrator.cli.exit import log_crash
-
             log_crash()
             raise
         context = getattr(error, "ctx", None)
@@ -107,20 +109,12 @@ def main() -> None:
 
 
 def _fail(error: OrchestratorError) -> NoReturn:
-    from orchestrator.cli.exit import fail
-
     fail(error, None)
 
 
 def _start_log() -> None:
     """Start the debug log, except for help and shell completion, which must be fast."""
     if sys.argv[1:] and {"-h", "--help"}.isdisjoint(sys.argv) and not is_completing():
-        import logging
-        import shlex
-
-        from orchestrator import __version__
-        from orchestrator.adapters.debug_log import start_log
-
         start_log()
         logging.getLogger(__name__).info(
             "%s on Python %s: %s", __version__, sys.version.split()[0], shlex.join(sys.argv[1:])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -11,10 +11,12 @@ from orchestrator.cli import options
 from orchestrator.cli.complete import one_of
 from orchestrator.core.option_values import OUTPUT_FORMATS
 from orchestrator.errors import UsageError
-
-if TYPE_CHECKING:
-    from orchestrator.app.snapshots import SnapshotRequest
-
+lazy from orchestrator.adapters.screen.snapshot_tables import print_diff, print_listing
+lazy from orchestrator.app.objects import browse
+lazy from orchestrator.app.objects.diff import DiffRequest, diff_snapshots
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.cli.exit import export, run_command, show
 
 commands = typer.Typer()
 Namespace = Annotated[
@@ -46,11 +48,6 @@ def ls(
 
     Example: orchestrator snapshot ls backup.db configmaps -n shop
     """
-    from orchestrator.adapters.screen.snapshot_tables import print_listing
-    from orchestrator.app.objects import browse
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-
     source = _source(file, identity, at, wal, namespace)
     request = browse.ListRequest(source, _join_kind_and_name(resource, name), "" if everywhere else namespace)
     session = Session.for_files(inventory, quiet=quiet)
@@ -89,10 +86,6 @@ def get(
 
     Example: orchestrator snapshot get backup.db -n shop --for-apply
     """
-    from orchestrator.app.objects import browse
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import export, run_command
-
     source, wanted = _source(file, identity, at, wal, namespace), _join_kind_and_name(what, name)
     request = browse.GetRequest(
         source, wanted, "" if everywhere else namespace, out, for_apply, show_secrets, encryption_config
@@ -102,8 +95,6 @@ def get(
 
 
 def _source(file: str, identity: Path | None, at: str, wal: list[Path] | None, namespace: str) -> SnapshotRequest:
-    from orchestrator.app.snapshots import SnapshotRequest
-
     # A copied database is accepted as the base, just as it is without `--at`: these commands are read-only.
     return SnapshotRequest.parse(file, identity, at, wal, namespaces=[namespace], overrides=["unhashed"])
 
@@ -133,12 +124,6 @@ def diff(
 
     Example: orchestrator snapshot diff monday.db tuesday.db
     """
-    from orchestrator.adapters.screen.snapshot_tables import print_diff
-    from orchestrator.app.objects.diff import DiffRequest, diff_snapshots
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     sources = SnapshotRequest.parse(old, identity), SnapshotRequest.parse(new, identity)
     request = DiffRequest(*sources, encryption_config, values, show_secrets)
     session = Session.for_files(inventory, quiet=quiet)

@@ -15,6 +15,19 @@ from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
 from orchestrator.core.times import parse_time
 from orchestrator.errors import UsageError, suggest_retry
+lazy from orchestrator.adapters.screen.snapshot_tables import print_changes
+lazy from orchestrator.app.objects.change_log import LogRequest
+lazy from orchestrator.app.objects.changes import ChangesRequest, find_changes
+lazy from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
+lazy from orchestrator.app.objects.recovery_source import RecoveryRequest
+lazy from orchestrator.app.objects.undo_source import ActionRequest
+lazy from orchestrator.app.replay.without_backup import HistoryRequest
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest, parse_at
+lazy from orchestrator.cli.exit import export, run_command, show
+lazy from orchestrator.core.changes.changes import ChangeFilter
+lazy from orchestrator.core.changes.revisions import parse_range
+lazy from orchestrator.core.replay.point import deletion_points
 
 commands = typer.Typer()
 _OVERRIDES = ("being-deleted", "finish-deletion", "other-cluster", "unhashed", "unproven-value")
@@ -91,14 +104,6 @@ def changes(
 
     Example: orchestrator changes -i cluster.yml --since 2h
     """
-    from orchestrator.adapters.screen.snapshot_tables import print_changes
-    from orchestrator.app.objects.change_log import LogRequest
-    from orchestrator.app.objects.changes import ChangesRequest, find_changes
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.changes.changes import ChangeFilter
-
     if every_write and diff:
         raise UsageError("--all lists writes without their content: omit it, or omit --diff")
     kinds, _, name = what.partition("/")
@@ -168,16 +173,6 @@ def recover(
 
     Example: orchestrator recover -i cluster.yml --snapshot backup.db -n shop
     """
-    from orchestrator.app.objects.recover import RecoverRequest, export_manifests, recover_objects
-    from orchestrator.app.objects.recovery_source import RecoveryRequest
-    from orchestrator.app.objects.undo_source import ActionRequest
-    from orchestrator.app.replay.without_backup import HistoryRequest
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest, parse_at
-    from orchestrator.cli.exit import export, run_command, show
-    from orchestrator.core.changes.revisions import parse_range
-    from orchestrator.core.replay.point import deletion_points
-
     namespaces = tuple(dict.fromkeys(name for names in namespace or () for name in names.split(",") if name))
     targets = _join_kind_and_names([word for word in what or () if word])
     if not (targets or namespaces or labels or undo):

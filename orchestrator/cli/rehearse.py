@@ -9,6 +9,11 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.core.option_values import DEFAULT_INVENTORY
+lazy from orchestrator.app.rehearsal.binaries import RehearsalBinaries
+lazy from orchestrator.app.rehearsal.command import RehearseRequest, rehearse_backup
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -48,12 +53,6 @@ def rehearse(
 
     Example: orchestrator rehearse backup.db
     """
-    from orchestrator.app.rehearsal.binaries import RehearsalBinaries
-    from orchestrator.app.rehearsal.command import RehearseRequest, rehearse_backup
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     typed = options.required_snapshot("rehearse", snapshot, place)
     binaries = RehearsalBinaries(etcd, kube_apiserver, tuple(image or ()), encryption_config or "", api)
     request = RehearseRequest(SnapshotRequest.parse(typed, identity), binaries, on, report)

@@ -3,16 +3,31 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.errors import UsageError
-
-if TYPE_CHECKING:
-    from orchestrator.app.restore.request import PlanRequest
+lazy from orchestrator.adapters.screen.check_tables import print_check, print_verdict
+lazy from orchestrator.adapters.screen.plan_tables import print_plan
+lazy from orchestrator.adapters.screen.result_tables import print_result
+lazy from orchestrator.app.check.command import CheckRequest, check_cluster
+lazy from orchestrator.app.old_settings.preparation import OldSettingsRequest
+lazy from orchestrator.app.rebuild.request import RebuildRequest
+lazy from orchestrator.app.restore import commands as use_cases
+lazy from orchestrator.app.restore.request import PlanRequest
+lazy from orchestrator.app.restore.saved_plan import read_plan
+lazy from orchestrator.app.restore.source import parse_source
+lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.salvage.request import narrow_source
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.app.stale_runs import aborting_if_stale
+lazy from orchestrator.app.stored_runs import apply as saved_plans
+lazy from orchestrator.cli.exit import run_command, show, show_around_error
+lazy from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose
 
 commands = typer.Typer()
 Salvage = Annotated[
@@ -66,12 +81,6 @@ def check(
 
     Example: orchestrator check -i cluster.yml --snapshot backup.db
     """
-    from orchestrator.adapters.screen.check_tables import print_check, print_verdict
-    from orchestrator.app.check.command import CheckRequest, check_cluster
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show, show_around_error
-
     typed = options.optional_snapshot(snapshot, place)
     source = SnapshotRequest.parse(typed, identity) if typed else None
     request = CheckRequest(source, frozenset(override or ()), take_over, compare_data, require_healthy, identity)
@@ -129,14 +138,6 @@ def plan(
 
     Example: orchestrator plan -i cluster.yml --snapshot backup.db -o my.plan
     """
-    from orchestrator.adapters.screen.plan_tables import print_plan
-    from orchestrator.app.restore import commands as use_cases
-    from orchestrator.app.restore.source import parse_source
-    from orchestrator.app.salvage.request import narrow_source
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose
-
     overrides = frozenset(override or ())
     typed = (
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("plan", snapshot, place)
@@ -208,15 +209,6 @@ def restore(
 
     Example: orchestrator restore -i cluster.yml --snapshot backup.db
     """
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.restore import commands as use_cases
-    from orchestrator.app.restore.source import parse_source
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.salvage.request import narrow_source
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stale_runs import aborting_if_stale
-    from orchestrator.cli.exit import run_command, show
-
     overrides = frozenset(override or ())
     typed = (
         options.optional_snapshot(snapshot, place) if salvage else options.required_snapshot("restore", snapshot, place)
@@ -267,16 +259,8 @@ def apply(
 
     Example: orchestrator apply my.plan --confirm prod-1
     """
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.restore.saved_plan import read_plan
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stale_runs import aborting_if_stale
-    from orchestrator.app.stored_runs import apply as use_cases
-    from orchestrator.cli.exit import run_command, show
-
     saved = read_plan(planfile)
-    request = use_cases.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity, require_healthy))
+    request = saved_plans.ApplyRequest(saved, RunOptions(volumes_done, limit_rate, identity, require_healthy))
     absent = (*saved.inventory.left_out, *saved.inventory.skipped, *saved.inventory.passed_over)
     session = Session(
         inventory or Path(saved.inventory_path),
@@ -290,7 +274,7 @@ def apply(
         gone=saved.inventory.gone,
         destroyed=destroyed,
     )
-    show(run_command(aborting_if_stale(use_cases.apply), request, session), session, as_json, print_result)
+    show(run_command(aborting_if_stale(saved_plans.apply), request, session), session, as_json, print_result)
 
 
 def _request_class(*, with_secrets: bool, with_settings: bool) -> type[PlanRequest]:
@@ -298,13 +282,7 @@ def _request_class(*, with_secrets: bool, with_settings: bool) -> type[PlanReque
     if with_secrets and with_settings:
         raise UsageError("--with-secrets does not work with --with-settings: the archive has its own manifests")
     if with_secrets:
-        from orchestrator.app.rebuild.request import RebuildRequest
-
         return RebuildRequest
     if with_settings:
-        from orchestrator.app.old_settings.preparation import OldSettingsRequest
-
         return OldSettingsRequest
-    from orchestrator.app.restore.request import PlanRequest
-
     return PlanRequest

@@ -9,6 +9,15 @@ import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.option_groups import GroupedOptionsCommand
+lazy from orchestrator.adapters.screen.result_tables import print_result
+lazy from orchestrator.app.join import command as joining
+lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.app.stale_runs import aborting_if_stale
+lazy from orchestrator.app.stored_runs import restart_workers as restarting
+lazy from orchestrator.app.stored_runs import resume as resuming
+lazy from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -37,16 +46,8 @@ def resume(
 
     Example: orchestrator resume -i cluster.yml
     """
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.app.stale_runs import aborting_if_stale
-    from orchestrator.app.stored_runs import resume as use_cases
-    from orchestrator.cli.exit import run_command, show
-
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
-    request = use_cases.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
+    request = resuming.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
     session = Session(
         inventory,
         host_timeout=host_timeout,
@@ -58,7 +59,7 @@ def resume(
         workers_later=True,
         destroyed=destroyed,
     )
-    show(run_command(aborting_if_stale(use_cases.resume), request, session), session, as_json, print_result)
+    show(run_command(aborting_if_stale(resuming.resume), request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -92,11 +93,6 @@ def restart_workers(
 
     Example: orchestrator restart-workers -i cluster.yml
     """
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs import restart_workers as use_cases
-    from orchestrator.cli.exit import run_command, show
-
     session = Session(
         inventory,
         host_timeout=host_timeout,
@@ -106,8 +102,8 @@ def restart_workers(
         without=without,
         destroyed=destroyed,
     )
-    request = use_cases.RestartRequest(restart, frozenset(override or ()), dry_run)
-    show(run_command(use_cases.restart_workers, request, session), session, as_json, print_result)
+    request = restarting.RestartRequest(restart, frozenset(override or ()), dry_run)
+    show(run_command(restarting.restart_workers, request, session), session, as_json, print_result)
 
 
 @commands.command()
@@ -142,11 +138,6 @@ def join(
 
     Example: orchestrator join master-2 -i cluster.yml
     """
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.join import command as joining
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-
     request = joining.JoinRequest(host, frozenset(override or ()), etcd, dry_run, tuple(gone or ()))
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, shows_steps=steps, confirm=confirm

@@ -8,6 +8,14 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import options
+lazy from orchestrator.adapters.screen.backup_tables import print_put_back
+lazy from orchestrator.app.put_back import command as putting_back
+lazy from orchestrator.app.salvage import command as salvaging
+lazy from orchestrator.app.salvage.request import SalvageRequest
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.report.put_back import PutBackPlan
 
 commands = typer.Typer()
 
@@ -35,12 +43,6 @@ def salvage(
 
     Example: orchestrator salvage -i cluster.yml --to salvaged.db
     """
-    from orchestrator.app.salvage import command as salvaging
-    from orchestrator.app.salvage.request import SalvageRequest
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     backup = SnapshotRequest.parse(snapshot, identity) if snapshot else None
     request = SalvageRequest(to, backup, etcd=etcd, identity=identity, allow_unhashed=override == "unhashed")
     request = request.only_from(only or "")
@@ -76,12 +78,6 @@ def put_back(
 
     Example: orchestrator put-back -i cluster.yml --from latest
     """
-    from orchestrator.adapters.screen.backup_tables import print_put_back
-    from orchestrator.app.put_back import command as putting_back
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.report.put_back import PutBackPlan
-
     session = Session(
         inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, confirm=confirm, without=without
     )

@@ -11,6 +11,26 @@ import typer
 from orchestrator.cli import options
 from orchestrator.cli.encryption import Unencrypted, refuse_contradiction
 from orchestrator.errors import UsageError
+lazy from orchestrator.adapters.screen.backup_tables import print_schedule_change
+lazy from orchestrator.adapters.screen.layout import print_whole
+lazy from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
+lazy from orchestrator.adapters.stores.age import read_public_keys
+lazy from orchestrator.app.backups import schedules
+lazy from orchestrator.app.backups.status import StatusRequest, evaluate_for_nagios, show_status
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.cli.choices import typed_choices
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.backups.schedules import (
+    DEFAULT_KEEP,
+    ScheduleSettings,
+    parse_unit,
+    timer_period,
+    whole_retention_days,
+)
+lazy from orchestrator.core.backups.uploads import validate_upload_command
+lazy from orchestrator.core.inventory.values import validate_host_path
+lazy from orchestrator.core.report.backups.results import ScheduleChange
+lazy from orchestrator.core.text import printable
 
 
 def schedule(
@@ -75,23 +95,6 @@ def schedule(
 
     Example: orchestrator backup schedule -i cluster.yml --every 6h --keep 28
     """
-    from orchestrator.adapters.screen.backup_tables import print_schedule_change
-    from orchestrator.adapters.screen.reporters import stderr_console
-    from orchestrator.adapters.stores.age import read_public_keys
-    from orchestrator.app.backups import schedules
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.choices import typed_choices
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.backups.schedules import (
-        DEFAULT_KEEP,
-        ScheduleSettings,
-        parse_unit,
-        timer_period,
-        whole_retention_days,
-    )
-    from orchestrator.core.backups.uploads import validate_upload_command
-    from orchestrator.core.report.backups.results import ScheduleChange
-
     if folder:
         _check_directory(folder)
     unit = parse_unit(on_failure) if on_failure else ""
@@ -146,13 +149,6 @@ def status(
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
-    from orchestrator.adapters.screen.layout import print_whole
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.app.backups.status import StatusRequest, evaluate_for_nagios, show_status
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.text import printable
-
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
     request = StatusRequest(warn_after, critical_after, prometheus)
     if not nagios:
@@ -165,8 +161,6 @@ def status(
 
 def _check_directory(directory: str) -> None:
     """Raise UsageError for a path with characters that are special in a systemd unit or in a shell."""
-    from orchestrator.core.inventory.values import validate_host_path
-
     try:
         validate_host_path(directory)
     except ValueError as error:

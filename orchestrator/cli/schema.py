@@ -8,14 +8,13 @@ from typing import Annotated
 import typer
 
 from orchestrator.errors import UsageError, suggest_external
+lazy from orchestrator.app.schemas import schemas
 
 commands = typer.Typer()
 
 
 def schema_names() -> list[str]:
     """Return the names of all schemas, for shell completion."""
-    from orchestrator.app.schemas import schemas
-
     return sorted(schemas())
 
 
@@ -32,8 +31,6 @@ def schema(
 
     Example: orchestrator schema inventory > inventory.schema.json
     """
-    from orchestrator.app.schemas import schemas
-
     builders = schemas()
     if name not in builders:
         raise UsageError(

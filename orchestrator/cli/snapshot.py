@@ -9,6 +9,12 @@ import typer
 
 from orchestrator.cli import objects, options
 from orchestrator.cli.groups import CommandGroup
+lazy from orchestrator.adapters.screen.inspection_tables import print_inspection, print_verification
+lazy from orchestrator.app.objects import inspection
+lazy from orchestrator.app.replay.request import Confirmation
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.snapshots import SnapshotRequest
+lazy from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer(
     name="snapshot",
@@ -34,12 +40,6 @@ def verify(
 
     Example: orchestrator snapshot verify backup.db
     """
-    from orchestrator.adapters.screen.inspection_tables import print_verification
-    from orchestrator.app.objects import inspection
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     request = SnapshotRequest.parse(file, identity)
     session = Session.for_files(inventory, quiet=quiet)
     show(run_command(inspection.verify, request, session), session, as_json, print_verification)
@@ -66,12 +66,6 @@ def inspect(
 
     Example: orchestrator snapshot inspect backup.db --json
     """
-    from orchestrator.adapters.screen.inspection_tables import print_inspection
-    from orchestrator.app.objects import inspection
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     request = inspection.InspectRequest(SnapshotRequest.parse(file, identity), initial_cluster, token, bump_revision)
     session = Session.for_files(inventory, quiet=quiet)
     show(run_command(inspection.inspect, request, session), session, as_json, print_inspection)
@@ -112,12 +106,6 @@ def replay(
 
     Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db
     """
-    from orchestrator.app.objects import inspection
-    from orchestrator.app.replay.request import Confirmation
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.snapshots import SnapshotRequest
-    from orchestrator.cli.exit import run_command, show
-
     source = SnapshotRequest.parse(
         base, identity, at, wal, overrides=(override,), confirmation=Confirmation.IF_POSSIBLE, etcd=etcd
     )

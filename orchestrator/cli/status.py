@@ -8,6 +8,14 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import complete, options
+lazy from orchestrator.adapters.screen.reporters import stdout_console
+lazy from orchestrator.adapters.screen.run_tables import print_runs, print_status
+lazy from orchestrator.app.runs import listing
+lazy from orchestrator.app.runs.reports import report_run
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.cli.exit import run_command, show
+lazy from orchestrator.core.report.runs.history import RunList
+lazy from orchestrator.core.report.runs.status import RunStatus
 
 commands = typer.Typer()
 
@@ -32,14 +40,6 @@ def status(
 
     Example: orchestrator status -i cluster.yml
     """
-    from orchestrator.adapters.screen.reporters import stdout_console
-    from orchestrator.adapters.screen.run_tables import print_status
-    from orchestrator.app.runs import listing
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-    from orchestrator.core.report.runs.history import RunList
-    from orchestrator.core.report.runs.status import RunStatus
-
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, verbose=verbose, workers_later=True)
     if not watch:
         show(run_command(listing.read_status, run, session), session, as_json, print_status)
@@ -70,11 +70,6 @@ def runs(
 
     Example: orchestrator runs -i cluster.yml
     """
-    from orchestrator.adapters.screen.run_tables import print_runs
-    from orchestrator.app.runs import listing
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet, workers_later=True)
     show(run_command(listing.list_runs, None, session), session, as_json, print_runs)
 
@@ -95,9 +90,5 @@ def report(
 
     Example: orchestrator report -i cluster.yml
     """
-    from orchestrator.app.runs.reports import report_run
-    from orchestrator.app.session.session import Session
-    from orchestrator.cli.exit import run_command, show
-
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet)
     show(run_command(report_run, run, session), session, as_json)

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from orchestrator.cli import complete, options
 from orchestrator.cli.option_groups import GroupedOptionsCommand
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.undo import UndoRequest
+lazy from orchestrator.adapters.screen.result_tables import print_result
+lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.session.session import Session
+lazy from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
+lazy from orchestrator.cli.exit import run_command, show
 
 commands = typer.Typer()
 
@@ -54,10 +55,6 @@ def abort(
 
     Example: orchestrator abort -i cluster.yml
     """
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.undo import UndoRequest
-
     request = UndoRequest("abort", run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
     session = Session(
         inventory,
@@ -95,10 +92,6 @@ def rollback(
 
     Example: orchestrator rollback -i cluster.yml
     """
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.undo import UndoRequest
-
     run_options = RunOptions(volumes_done, require_healthy=require_healthy)
     request = UndoRequest("rollback", run, frozenset(override or ()), run_options, dry_run, protect)
     session = Session(
@@ -134,10 +127,6 @@ def finish(
 
     Example: orchestrator finish -i cluster.yml
     """
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.undo import UndoRequest
-
     request = UndoRequest("finish", run, frozenset(override or ()), RunOptions(volumes_done), dry_run)
     session = Session(
         inventory,
@@ -171,10 +160,6 @@ def unlock(
 
     Example: orchestrator unlock -i cluster.yml
     """
-    from orchestrator.app.runs.execute import RunOptions
-    from orchestrator.app.session.session import Session
-    from orchestrator.app.stored_runs.undo import UndoRequest
-
     request = UndoRequest("unlock", run, frozenset(), RunOptions(volumes_done), dry_run)
     session = Session(
         inventory,
@@ -190,8 +175,4 @@ def unlock(
 
 
 def _run_and_show(request: UndoRequest, session: Session, as_json: bool) -> None:
-    from orchestrator.adapters.screen.result_tables import print_result
-    from orchestrator.app.stored_runs.undo import undo_run
-    from orchestrator.cli.exit import run_command, show
-
     show(run_command(undo_run, request, session), session, as_json, print_result)

@@ -7,6 +7,8 @@ from importlib.metadata import PackageNotFoundError, version
 
 import typer
 
+lazy from orchestrator.adapters.build import release_label
+
 commands = typer.Typer()
 PACKAGES = ("asyncssh", "cryptography", "pydantic", "rich", "typer", "obstore")
 """The dependencies whose versions are printed."""
@@ -23,8 +25,6 @@ def show_version() -> None:
 
 def format_versions() -> str:
     """Return the versions of the orchestrator, Python, the operating system and the main packages, one per line."""
-    from orchestrator.adapters.build import release_label
-
     system = f"{platform.system()} {platform.release()} {platform.machine()}"
     lines = [f"orchestrator {release_label()}", f"python {platform.python_version()}", system]
     return "\n".join((*lines, *(f"{name} {_package_version(name)}" for name in PACKAGES)))

@@ -5,12 +5,9 @@ from __future__ import annotations
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING
 
 from orchestrator.core.model.call import Exec, Script
-
-if TYPE_CHECKING:
-    from orchestrator.core.model.plan import Phase
+lazy from orchestrator.core.model.plan import Phase
 
 SCRIPT_DIR = "host/"
 """The directory of the host scripts, relative to `templates/`."""

@@ -41,13 +41,13 @@ def test_side_effect_is_detected(source):
     ("package", "above"), [("tools", "tests"), ("harness", "tests|tools"), ("orchestrator", "tests|tools|harness")]
 )
 def test_no_top_level_package_imports_one_above_it(package, above):
-    forbidden = re.compile(rf"^ *(from|import) ({above})\b", re.MULTILINE)
+    forbidden = re.compile(rf"^ *(lazy )?(from|import) ({above})\b", re.MULTILINE)
     sources = (PACKAGE.parent / package).rglob("*.py")
     assert [path for path in sources if forbidden.search(path.read_text())] == []
 
 
 def test_no_test_file_imports_another():
-    forbidden = re.compile(r"^ *(from|import) tests\S*(\.| import )test_", re.MULTILINE)
+    forbidden = re.compile(r"^ *(lazy )?(from|import) tests\S*(\.| import )test_", re.MULTILINE)
     sources = (PACKAGE.parent / "tests").rglob("*.py")
     assert [path for path in sources if forbidden.search(path.read_text())] == []
 

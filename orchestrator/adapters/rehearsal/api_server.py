@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
 
+lazy import asyncssh  # it takes as long to load as all other imports, and only generates a key here
+
 from orchestrator.adapters.local_socket import free_port
 from orchestrator.adapters.rehearsal.etcd import TemporaryEtcd, read_version_line
 from orchestrator.core.hosts.api_calls import JSON, ApiResponse, read_api_response
@@ -67,8 +69,6 @@ class TemporaryApiServer:
     """
 
     def __init__(self, binary: ApiServerBinary, etcd: TemporaryEtcd, prefix: str) -> None:
-        import asyncssh  # imported late: it takes as long as all other imports, and only generates a key here
-
         self._directory, self._port, token = etcd.directory, free_port(), secrets.token_urlsafe(32)
         self._connection: http.client.HTTPSConnection | None = None
         self._headers = {"Authorization": f"Bearer {token}"}

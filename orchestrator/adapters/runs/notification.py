@@ -9,6 +9,8 @@ import urllib.request
 from collections.abc import Mapping
 from typing import Any
 
+lazy from apprise import Apprise, AppriseAsset, NotifyFormat, NotifyType
+
 from orchestrator.core.text import printable
 from orchestrator.core.timeouts import NOTIFY_S
 from orchestrator.reasons import reason_for
@@ -57,8 +59,6 @@ def _post(address: str, report: Mapping[str, Any]) -> str:
 
 
 def _send_with_apprise(address: str, report: Mapping[str, Any]) -> str:
-    from apprise import Apprise, AppriseAsset, NotifyFormat, NotifyType
-
     notifier = Apprise(asset=AppriseAsset(http_redirects=False))
     if not notifier.add(address):
         return "apprise does not support this address"

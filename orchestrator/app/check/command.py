@@ -44,6 +44,9 @@ from orchestrator.core.report.check.result import CheckResult, blocker_error, he
 from orchestrator.core.timeouts import reading_s
 from orchestrator.engine.observe import Observation, suggest_new_host_key
 from orchestrator.errors import OrchestratorError
+lazy from orchestrator.app.check.candidates import read_candidates
+lazy from orchestrator.app.check.evidence import gather_evidence
+lazy from orchestrator.app.rebuild.trial import try_rebuild
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,15 +116,11 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     diagnosis = diagnose(observations, findings)
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:
-        from orchestrator.app.rebuild.trial import try_rebuild
-
         wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)
         findings, choices = await try_rebuild(wanted, source, request.overrides, session)
         diagnosis = diagnose(observations, findings)
         diagnosis = replace(diagnosis, choices=(*choices, *diagnosis.choices))
     elif not is_healthy(diagnosis.state):
-        from orchestrator.app.check.evidence import gather_evidence
-
         gathering = gather_evidence(session, observations, diagnosis, scan.settings if scan else None)
         evidence = await optional(gathering, reading_s(observations.membership.database_bytes))
         if isinstance(evidence, Unavailable):
@@ -155,8 +154,6 @@ async def _prepare_advice(
 ) -> Observations:
     """Add the observations that only some verdicts need."""
     if draft.candidates:
-        from orchestrator.app.check.candidates import read_candidates
-
         readings = await read_candidates(draft.candidates, observations, request.identity, named, session)
         return replace(observations, readings=readings)
     if draft.verdict.follow_up is FollowUp.BACK_UP and observations.schedules is None:

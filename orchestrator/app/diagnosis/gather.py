@@ -46,6 +46,9 @@ from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_
 from orchestrator.engine.observe import Observation
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.members import ResponseError
+lazy from orchestrator.app.diagnosis.cron_backups import list_cron_files, read_cron_backups
+lazy from orchestrator.app.diagnosis.member_files import read_member_files  # a healthy cluster needs no reader of WALs
+lazy from orchestrator.app.sources.newest_archives import find_archive_places
 
 _USUAL_UNLISTED_NODES = 500
 
@@ -168,8 +171,6 @@ async def with_archives(cluster: Cluster, observations: Observations, findings: 
     """Look for secrets archives if files may be the fault."""
     if observations.open_run or not (observations.files or assemble_state(observations, findings).file_faults):
         return observations
-    from orchestrator.app.sources.newest_archives import find_archive_places
-
     observations = await _with_schedules(cluster, observations)
     archives = await find_archive_places(cluster, observations.schedules or {}, observations.snapshot)
     return replace(observations, archives=archives)
@@ -194,8 +195,6 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
     draft = diagnose(observations)
     if not needs_foreign_backups(draft, observations):
         return observations
-    from orchestrator.app.diagnosis.cron_backups import list_cron_files, read_cron_backups
-
     if draft.state.named or not draft.verdict.chooses_data:  # there is usable data already
         limit_s = COMPARE_FILES_S
     files = files_to_read(await list_cron_files(cluster, observations), draft, observations.now_s)
@@ -230,8 +229,6 @@ async def diagnose_for_plan(
 
 
 async def _with_files_read(cluster: Cluster, observations: Observations, host: str) -> Observations:
-    from orchestrator.app.diagnosis.member_files import read_member_files  # a healthy cluster needs no reader of WALs
-
     key = (host, ControlPlaneComponent.ETCD)
     symptoms = observations.symptoms[key]
     etcd = observations.facts[host].member.config

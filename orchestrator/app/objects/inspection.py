@@ -21,6 +21,7 @@ from orchestrator.etcd.ids import parse_initial_cluster
 from orchestrator.etcd.verify import Verification
 from orchestrator.kubernetes.contents import ContentsReader
 from orchestrator.ports import Reporter
+lazy from orchestrator.app.session.snapshot_settings import SettingsReader
 
 
 async def verify(request: SnapshotRequest, session: Session) -> VerifiedFile:
@@ -53,8 +54,6 @@ class InspectRequest:
 
 async def inspect(request: InspectRequest, session: Session) -> Inspection:
     """Describe the snapshot and its contents. Raises SnapshotError if the file is not intact."""
-    from orchestrator.app.session.snapshot_settings import SettingsReader
-
     ids = None
     if request.initial_cluster:
         try:

@@ -7,16 +7,16 @@ from dataclasses import replace
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.core.replay.ancestors import find_ancestors
 
+# These load the planners, which most listings of changes do not need.
+lazy from orchestrator.app.runs.history import list_run_ids
+lazy from orchestrator.app.runs.listing import read_history
+
 
 async def with_ancestors(wal: WalAccess) -> WalAccess:
     """Only the runs' records on the masters tell which data a rollback has returned to."""
     keeping_runs = {source.kept_by for source in wal.sources if source.kept_by}
     if wal.cluster is None or not keeping_runs:
         return wal
-    # These load the planners, which most listings of changes do not need.
-    from orchestrator.app.runs.history import list_run_ids
-    from orchestrator.app.runs.listing import read_history
-
     oldest = min(keeping_runs)
     recent_count = sum(run >= oldest for run in await list_run_ids(wal.cluster))
     history = await read_history(wal.cluster, recent_count)

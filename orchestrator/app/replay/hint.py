@@ -20,6 +20,8 @@ from orchestrator.core.text import pluralize
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wire import encode_varint
+lazy from orchestrator.app.replay.snapshot import find_end
+lazy from orchestrator.app.replay.wal import WalAccess
 
 _MAX_FETCH_S = 4
 """The cluster may be down, so a hint is not worth a longer wait."""
@@ -55,9 +57,6 @@ async def describe_at_end(
     hint = forecast_end(facts, wals, live_revision)
     if hint is not None:
         return hint
-
-    from orchestrator.app.replay.snapshot import find_end
-    from orchestrator.app.replay.wal import WalAccess
 
     # The plan's listing has no owner for the WALs of other members than the snapshot's.
     sources = [source for source in wals if source.owner or source.kind is WalPlace.ARCHIVE]

@@ -22,6 +22,8 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
 from orchestrator.core.text import join_names, pluralize
+lazy from orchestrator.app.diagnosis.gather import diagnose_for_plan, first_observations
+lazy from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings, warn_of_unused
 
 _CAUSE = "the cause of the outage"
 _SAVING = "what `--at end` would save"
@@ -109,9 +111,6 @@ async def _advise_on_outage(checked: CheckedRestore, cluster: Cluster) -> Advice
 
 
 async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> Advice:
-    from orchestrator.app.diagnosis.gather import diagnose_for_plan, first_observations
-    from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings, warn_of_unused
-
     preflight = checked.preflight
     source = checked.source
     seeks_cause = checked.prepared.needs_diagnosis

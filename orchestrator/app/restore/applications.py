@@ -33,6 +33,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.registry import parse_key
+lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 
 async def forecast_restore(
@@ -129,8 +130,6 @@ async def _add_live_objects(
         note = str(error)
     if live:
         if _needs_keys(scan, live):
-            from orchestrator.app.session.encryption_keys import collect_master_keys
-
             found = await collect_master_keys(cluster, avoids_sudo_log=True)  # they only refine a sentence
             if found.keys:
                 scan.outlines.decrypt = found.decrypt

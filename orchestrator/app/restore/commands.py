@@ -22,6 +22,7 @@ from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.errors import NextStep, suggest_command, suggest_variant
+lazy from orchestrator.app.restore.runbook import write_runbook
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,8 +45,6 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
     if request.out:
         write_plan(preview.plan, request.out)
     if request.runbook:
-        from orchestrator.app.restore.runbook import write_runbook
-
         await write_runbook(preview.plan, planned.file, request.runbook, request.plan.snapshot.identity, session)
     return _with_commands(preview, session, request.out)
 

@@ -38,6 +38,7 @@ from orchestrator.core.plans.restore import RestorePlanner
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.errors import Change, NextStep, RefusedError, UsageError, suggest_retry, suggest_variant
 from orchestrator.etcd.snapshot import SnapshotFacts
+lazy from orchestrator.app.sources.archived_keys import describe_archived_keys
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -132,8 +133,6 @@ class PreparedRestore:
         if blocked.needs_old_settings:
             step = suggest_variant("plan", with_settings=True, **self._choices)
         if key_blockers(blocked.findings) and self.scan.contents.encryption:
-            from orchestrator.app.sources.archived_keys import describe_archived_keys
-
             message += "\n  " + await describe_archived_keys(
                 self.source, self.scan, self.request.snapshot.identity, cluster
             )

@@ -15,6 +15,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.backups.locations import LocalLocation
 from orchestrator.core.model.check_name import Check
 from orchestrator.errors import UsageError
+lazy from orchestrator.app.salvage.command import salvage
 
 
 def parse_source(
@@ -46,8 +47,6 @@ async def load_source(request: SnapshotRequest | SalvageRequest, session: Sessio
         snapshot = await load_snapshot(request, session)
         require_utf8_name(snapshot.address)
         return snapshot
-
-    from orchestrator.app.salvage.command import salvage
 
     cluster = await session.cluster()
     # The plan needs every host, so an unreachable one is reported before the long search.

@@ -76,6 +76,11 @@ from orchestrator.errors import (
     suggest_command,
 )
 from orchestrator.ports import Clock
+lazy from orchestrator.app.runs.applications import check_applications
+
+# The report's templates load only now, so that they do not delay the restore.
+lazy from orchestrator.app.runs.reports import can_operator_open_files, write_command_files, write_report
+lazy from orchestrator.core.report.runs.stored_report import make_report
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,8 +165,6 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     await notify(cluster, path)
     if path is None:
         return completed
-    from orchestrator.app.runs.reports import can_operator_open_files, write_command_files
-
     command_files = write_command_files(path.parent, completed.long_commands()) if can_operator_open_files() else {}
     return replace(completed, report=str(path), command_files=command_files)
 
@@ -184,8 +187,6 @@ async def _with_applications(
         if unconfirmed:
             unconfirmed.next_step = next_command(completed.plan, completed.result)
         return replace(completed, error=completed.error or unconfirmed)
-    from orchestrator.app.runs.applications import check_applications
-
     health = await check_applications(cluster, completed, disks)
     error = completed.error
     if error is None and options.require_healthy:
@@ -440,10 +441,6 @@ def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | Non
     """
     directory = local_run_directory(plan.inventory.cluster, plan.run)
     try:
-        # The report's templates load only now, so that they do not delay the restore.
-        from orchestrator.app.runs.reports import write_report
-        from orchestrator.core.report.runs.stored_report import make_report
-
         events = tuple(read_journal(directory))
         return write_report(directory, make_report(plan, events, clock.now_utc(), clock.time(), end=end))
     except Exception:

@@ -23,6 +23,7 @@ from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, sugges
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
+lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 
 class StaleRunError(HaltedError):
@@ -61,8 +62,6 @@ async def gather_evidence(
 async def load_keys_if_needed(cluster: Cluster, store: OutlineStore, leaders: Sequence[Leader]) -> None:
     is_encrypted = any(store.value(*place).startswith(ENCRYPTED_PREFIX) for place in record_objects(leaders))
     if is_encrypted and store.decrypt is without_keys:
-        from orchestrator.app.session.encryption_keys import collect_master_keys
-
         store.decrypt = (await collect_master_keys(cluster)).decrypt
 
 

@@ -17,6 +17,7 @@ from orchestrator.core.runs.unresumable import explain_fallback, fallback_comman
 from orchestrator.core.text import printable
 from orchestrator.errors import HaltedError, UsageError
 from orchestrator.etcd.versions import is_newer
+lazy from orchestrator.app.replay.snapshot import repeat_replay
 
 
 class MissingSnapshotError(UsageError):
@@ -40,8 +41,6 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
     original = await load_snapshot(SnapshotRequest(location, identity), session)
     path = original.path
     if plan.replay:
-        from orchestrator.app.replay.snapshot import repeat_replay
-
         path = await repeat_replay(original, plan.replay, identity, session.new_spool(), await session.cluster())
     file = FileSource(path)
     if await file.sha256(file.size_bytes) != _original_sha256(plan):

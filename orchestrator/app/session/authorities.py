@@ -19,6 +19,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.authorities import CA_CONFIGMAPS, published_ca
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
+lazy from orchestrator.adapters.certificates import is_foreign_ca
 
 
 def read_object(objects: OutlineStore, kind: str, name: str) -> dict[str, Any]:
@@ -81,8 +82,6 @@ async def find_foreign(cluster: Cluster, bundles: Mapping[str, bytes], facts: Ho
     differing = [name for name, bundle in bundles.items() if hashlib.sha256(bundle).hexdigest() != own_sha256]
     if facts.is_rebuilt or not own_sha256 or not differing:
         return []
-
-    from orchestrator.adapters.certificates import is_foreign_ca
 
     own = await _read_own(cluster, facts)
     return [name for name in differing if own and is_foreign_ca(bundles[name], own)]

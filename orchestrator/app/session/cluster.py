@@ -31,6 +31,10 @@ from orchestrator.engine.stop import StopState
 from orchestrator.errors import RefusedError, Render, render_nothing
 from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 
+# Loading the SSH library would double the startup time of the commands that only read a local file.
+lazy from orchestrator.adapters.ssh.connection import Timeouts
+lazy from orchestrator.adapters.ssh.pool import ConnectionPool
+
 _LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not queried, because of --late")
 _SKIPPED_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="skipped: it is no worker of this cluster")
 
@@ -302,10 +306,6 @@ async def open_cluster(
 
     Raises RefusedError for an unknown distribution, and UsageError if a host in ``late`` is not a master.
     """
-    # Loading the SSH library would double the startup time of the commands that only read a local file.
-    from orchestrator.adapters.ssh.connection import Timeouts
-    from orchestrator.adapters.ssh.pool import ConnectionPool
-
     timeouts = Timeouts.scaled_by(parse_host_timeout(host_timeout or os.environ.get(HOST_TIMEOUT_ENV, "")) / QUERY_S)
     # The process has not waited for anything yet, so its CPU time approximates its age.
     started_s = time.time() - time.process_time()

@@ -25,6 +25,7 @@ from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.core.text import join_names
 from orchestrator.engine.observe import Observation
 from orchestrator.etcd.members import ResponseError
+lazy from orchestrator.adapters.certificates import is_foreign_ca
 
 
 def compare_with_nodes(
@@ -91,8 +92,6 @@ async def _with_foreign_ca(cluster: Cluster, workers: list[HostFacts]) -> list[H
         cluster.present_authorities = None
         cluster.reporter.note("not checked: whether the workers trust this cluster's CA, which cannot be read")
         return []
-
-    from orchestrator.adapters.certificates import is_foreign_ca
 
     known = "\n".join((present, *cluster.authorities)).encode()
     foreign = {bundle for bundle in bundles if is_foreign_ca(bundle.encode(), known)}

@@ -10,7 +10,6 @@ import os
 import sys
 from collections import Counter
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.user_file import read_first_line
 from orchestrator.app.session.terminal import ask_secret, ignore_typing, show_on_terminal
@@ -18,9 +17,7 @@ from orchestrator.core.model.login import may_hold_code
 from orchestrator.core.text import printable
 from orchestrator.errors import LoginError, suggest_external
 from orchestrator.ports import Reporter
-
-if TYPE_CHECKING:
-    from orchestrator.adapters.ssh.route import Endpoint
+lazy from orchestrator.adapters.ssh.route import Endpoint
 
 SSH_PASSWORD_FILE_ENV_VAR = "ORCHESTRATOR_SSH_PASSWORD_FILE"  # noqa: S105 - the name of a variable
 """The environment variable that names a directory with one password file per host, or a single password file.

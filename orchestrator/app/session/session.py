@@ -18,6 +18,8 @@ from orchestrator.app.session.passwords import LoginPrompts
 from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.errors import NotConfirmedError, Render, render_nothing
 from orchestrator.ports import Reporter
+lazy from orchestrator.adapters.config.inventory_file import load_inventory
+lazy from orchestrator.app.session.cluster import open_cluster
 
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
@@ -91,8 +93,6 @@ class Session:
     @cached_property
     def inventory(self) -> Inventory:
         """The inventory as it is declared, without the facts from the hosts. Raises UsageError or NotConfirmedError."""
-        from orchestrator.adapters.config.inventory_file import load_inventory
-
         inventory = self.declared or load_inventory(self.inventory_path or Path(DEFAULT_INVENTORY), self.reporter.note)
         inventory = inventory.leave_out(self.without or ()).without_members(self.gone or ())
         refuse_wrong_name(inventory.cluster, self.confirm)
@@ -100,8 +100,6 @@ class Session:
 
     async def cluster(self, needs: Collection[str] | None = None) -> Cluster:
         """Connect, and wait for the hosts that the caller ``needs`` at once: by default, all that are not excluded."""
-        from orchestrator.app.session.cluster import open_cluster
-
         if self.connected is None:
             self.connected = await self.cleanup.enter_async_context(
                 open_cluster(

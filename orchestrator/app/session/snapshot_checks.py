@@ -10,6 +10,8 @@ from orchestrator.core.checks.snapshot import check_has_objects
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import SNAPSHOT_NAME
 from orchestrator.core.model.finding import Finding
+lazy from orchestrator.app.session.key_trial import EncryptedValues
+lazy from orchestrator.app.session.master_keys import try_master_keys
 
 
 async def check_objects(
@@ -21,9 +23,6 @@ async def check_objects(
     if any(map(_serves_kubernetes, hosts)):
         findings += check_has_objects(scan.contents)
     if scan.contents.encryption:  # otherwise the keys stay on the masters, and the ciphers are not loaded
-        from orchestrator.app.session.key_trial import EncryptedValues
-        from orchestrator.app.session.master_keys import try_master_keys
-
         cluster.reporter.note(f"trying the encryption keys on {name}")
         values = EncryptedValues.of(scan.parsed.keys, scan.contents.prefix)
         findings += await try_master_keys(cluster, values, name, hosts)

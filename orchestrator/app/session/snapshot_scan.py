@@ -19,6 +19,7 @@ from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS, KINDS
+lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,8 +67,6 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
     outlines = index_outlines(snapshot.keys, contents.prefix.encode())
     always_read = KINDS.keys() - CONFIGURATION_KINDS.keys()
     if settings_reader.needs_keys or any(use.resource in always_read for use in contents.encryption):
-        from orchestrator.app.session.encryption_keys import collect_master_keys
-
         outlines.decrypt = (await collect_master_keys(cluster)).decrypt
         settings_reader.decrypt_with(outlines.decrypt)
     settings = settings_reader.result(snapshot.facts.cluster_version or "")

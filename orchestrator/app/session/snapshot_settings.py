@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.core.hosts.kubelet import StaticPod
@@ -17,9 +16,8 @@ from orchestrator.kubernetes.bindings import Grant, read_grants
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
 from orchestrator.kubernetes.mirror_pods import MIRROR_ANNOTATION, read_mirror_pod
 from orchestrator.kubernetes.nodes import Node, read_node
-
-if TYPE_CHECKING:
-    from orchestrator.app.session.cluster import Cluster
+lazy from orchestrator.app.session.cluster import Cluster
+lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 _SYSTEM_PODS = b"/pods/kube-system/"
 _NODES = b"/minions/"
@@ -87,6 +85,4 @@ class SettingsReader:
 async def decrypt_settings(reader: SettingsReader, cluster: Cluster) -> None:
     """Give the reader the masters' keys, in the rare cluster that encrypts pods or Nodes at rest."""
     if reader.needs_keys:
-        from orchestrator.app.session.encryption_keys import collect_master_keys
-
         reader.decrypt_with((await collect_master_keys(cluster)).decrypt)

@@ -47,6 +47,8 @@ from orchestrator.distros.encryption_file import with_equal_encryption
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import NewerFormatError
 from orchestrator.reasons import reason_for
+lazy from orchestrator.adapters.stores.pki_copy import read_tar_copy
+lazy from orchestrator.app.sources.catalog import doubt_about_writer, newest_backup_at, newest_scheduled_backup
 
 _BETWEEN_ADDRESSES = re.compile(rf"(?<={re.escape(SECRETS_SUFFIX)}), ")
 
@@ -120,8 +122,6 @@ def _own_archive_name(snapshot: Location) -> str:
 
 
 async def _locate(address: str, cluster: Cluster) -> Location:
-    from orchestrator.app.sources.catalog import doubt_about_writer, newest_backup_at, newest_scheduled_backup
-
     requested = parse_snapshot(address)
     if isinstance(requested, LatestScheduled):
         chosen, _ = await newest_scheduled_backup(cluster)
@@ -272,8 +272,6 @@ async def read_archive_at(location: Location, identity: Path | None, cluster: Cl
     except NewerFormatError as error:
         raise UsageError(f"the archive {location} is {error}") from error
     except (ValueError, OSError) as error:
-        from orchestrator.adapters.stores.pki_copy import read_tar_copy
-
         if read_tar_copy(io.BytesIO(plain), str(location)):
             raise own_copy_error(location) from error
         reason = reason_for(error, "its content is damaged")

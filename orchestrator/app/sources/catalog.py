@@ -56,6 +56,7 @@ from orchestrator.core.text import format_utc, group_reasons, join_names, printa
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
+lazy from orchestrator.app.sources.foreign import read_foreign, read_in_order
 
 LOCAL_BACKUP_DIRECTORIES = (Path(), Path("backups"))
 """Where `check` and the documentation tell the operator to store backups."""
@@ -262,8 +263,6 @@ async def _choice_error(
     directory: Location, files: Sequence[str], skipped: Sequence[Skipped], session: Session
 ) -> UsageError:
     """Make the operator choose, because the files may be from another cluster. Suggest the newest intact file."""
-    from orchestrator.app.sources.foreign import read_foreign, read_in_order
-
     session.reporter.note(f"comparing the snapshots in {directory}")
     read, unread = await read_in_order(files, lambda file: read_foreign(file, directory.child(file), session))
     skipped = [*unread, *skipped]

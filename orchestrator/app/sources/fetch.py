@@ -35,6 +35,7 @@ from orchestrator.core.backups.locations import (
 from orchestrator.core.text import printable
 from orchestrator.errors import RefusedError, UsageError
 from orchestrator.ports import Reporter
+lazy from orchestrator.app.session.sudo_log import warn_of_sudo_log  # a local file needs nothing about hosts
 
 
 async def load_stored(location: Location, identity: Path | None, session: Session) -> ReadableSnapshot:
@@ -52,8 +53,6 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
     spool, name = session.new_spool(), posixpath.basename(str(location))
     async with open_remote(location, cluster) as stored:
         if cluster and isinstance(location, HostLocation):
-            from orchestrator.app.session.sudo_log import warn_of_sudo_log  # a local file needs nothing about hosts
-
             await warn_of_sudo_log(cluster, location.host)
         size_bytes = await stored.size_bytes()
         if reason := spool.disk_space_problem(size_bytes):

@@ -6,6 +6,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.core.backups.catalog import BackupPicker, newest_good_backup
 from orchestrator.core.backups.locations import LatestScheduled, Location, NewestInDirectory
+lazy from orchestrator.app.sources.catalog import choose_newest
 
 
 async def locate_snapshot(
@@ -16,7 +17,5 @@ async def locate_snapshot(
     if session.needs_hosts:
         _ = session.inventory  # refuse a bad inventory or a wrong --confirm before a long download
     if isinstance(requested, NewestInDirectory | LatestScheduled):
-        from orchestrator.app.sources.catalog import choose_newest
-
         return await choose_newest(requested, session, pick)
     return requested

@@ -20,11 +20,11 @@ from orchestrator.core.backups.locations import (
 )
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_external
 from orchestrator.ports import BackupStore, ReadableDirectory, Remote, StoredSnapshot
+lazy from orchestrator.adapters.stores.sftp import SftpFiles, open_sftp
+lazy from orchestrator.app.session.cluster import Cluster
 
 if TYPE_CHECKING:
     from orchestrator.adapters.stores.objects import ObjectStoreFiles
-    from orchestrator.adapters.stores.sftp import SftpFiles
-    from orchestrator.app.session.cluster import Cluster
 
 
 @contextlib.asynccontextmanager
@@ -75,8 +75,6 @@ async def open_external_storage(
     if isinstance(location, ObjectStoreLocation):
         yield _open_object_storage(location)
     else:
-        from orchestrator.adapters.stores.sftp import open_sftp
-
         async with open_sftp(location) as files:
             yield files
 

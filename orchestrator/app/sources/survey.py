@@ -27,6 +27,7 @@ from orchestrator.core.backups.foreign import (
 )
 from orchestrator.errors import OrchestratorError
 from orchestrator.ports import ReadableDirectory
+lazy from orchestrator.adapters.stores.codec import skip_by_content
 
 _LONG_HEAD_BYTES = 1 << 20
 """bzip2 yields nothing until it has a whole block, of up to 900 kB."""
@@ -108,8 +109,6 @@ async def _describe(directory: ReadableDirectory, file: ListedFile, metadata_byt
 
 
 async def recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBackup | Skipped:
-    from orchestrator.adapters.stores.codec import skip_by_content
-
     if not file.size_bytes:
         return Skipped(file.name, "empty")
     try:

@@ -73,6 +73,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.attachments import CsiDisk
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.ports import HostReadError
+lazy from orchestrator.app.salvage.set_aside import salvage_set_aside
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,8 +168,6 @@ class EditedRollbackRun(RunExtension):
 
 
 async def _salvage(run: str, session: Session, max_bytes: int | None = None) -> ReadableSnapshot:
-    from orchestrator.app.salvage.set_aside import salvage_set_aside
-
     return await salvage_set_aside(run, session, max_bytes)
 
 

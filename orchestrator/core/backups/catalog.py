@@ -12,7 +12,6 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from pydantic import field_serializer, field_validator
 
@@ -26,11 +25,8 @@ from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
 from orchestrator.kubernetes.fields import IDENTITY
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
-
-if TYPE_CHECKING:
-    from orchestrator.core.hosts.host_facts import HostFacts
-    from orchestrator.core.hosts.membership import Membership
-
+lazy from orchestrator.core.hosts.host_facts import HostFacts
+lazy from orchestrator.core.hosts.membership import Membership
 
 SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar.age"
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""

@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 
+lazy from jinja2 import DictLoader, Environment, StrictUndefined  # a restore only reads schedules
+
 from orchestrator.core.backups.path_rules import CONFIGURATION_PATTERNS, FILE_KEYS, NEVER_SAVED
 from orchestrator.core.backups.wal_archive import ARCHIVE_PERIOD_S
 from orchestrator.core.hosts.distro import Distro, pod_of, unit_of
@@ -437,8 +439,6 @@ def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:
 
 
 def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object]) -> str:
-    from jinja2 import DictLoader, Environment, StrictUndefined  # a restore only reads schedules
-
     # Autoescaping is off, because these are unit files and shell scripts. Each value is either shell-quoted or comes
     # from the inventory, whose patterns allow no quotes.
     environment = Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import takewhile
 
+lazy from jinja2 import DictLoader, Environment, StrictUndefined  # every command loads this module, but few need Jinja
+
 from orchestrator.core.inventory.defaults import default_batch, default_max_failures, default_restart
 from orchestrator.core.inventory.values import Login
 
@@ -171,8 +173,6 @@ _YAML_KEYWORDS = ("y", "n", "yes", "no", "on", "off", "true", "false", "null")
 
 def render_draft(draft: Draft, templates: Mapping[str, str]) -> str:
     """Render the draft as commented YAML. Values are quoted or escaped as needed, because they may come from hosts."""
-    from jinja2 import DictLoader, Environment, StrictUndefined  # every command loads this module, but few need Jinja
-
     environment = Environment(  # noqa: S701 - this is YAML, not HTML
         loader=DictLoader(dict(templates)), undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
     )

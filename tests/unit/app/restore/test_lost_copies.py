@@ -14,7 +14,7 @@ async def advise(monkeypatch, *, is_rebuild):
     original = DataCopy("/old", NOW_S - 900, True, created_s=1)
     earlier = {"master-1": EarlierData(created_s=NOW_S - 800, restored_s=NOW_S - 800, copies=(original,))}
     found = observations(masters(1), snapshot="a.db")
-    monkeypatch.setattr(gather, "first_observations", Mock(return_value=found))
+    monkeypatch.setattr(advice, "first_observations", Mock(return_value=found))
     monkeypatch.setattr(gather, "examine", AsyncMock())
     monkeypatch.setattr(gather, "investigate", AsyncMock(return_value=replace(found, earlier=earlier)))
     monkeypatch.setattr(gather, "ask", AsyncMock(return_value=earlier))
