@@ -1,7 +1,5 @@
 """Render pages with Debian's headless Chromium."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The CA of a demo or a lab, and the certificates that it issues. The keys are disposable and valid for 90 days."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable
 from dataclasses import dataclass

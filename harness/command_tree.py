@@ -1,7 +1,5 @@
 """Enumerate the CLI's commands and their required arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An operator's laptop: runs the installed `orchestrator` as a separate process with its own home directory."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,7 +1,5 @@
 """What must hold for every suggested command. The harnesses apply it to the output of each command that they run."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

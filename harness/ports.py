@@ -1,7 +1,5 @@
 """Free TCP ports on loopback, for servers that tests start."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import socket

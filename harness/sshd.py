@@ -1,7 +1,5 @@
 """A real OpenSSH server on loopback with temporary keys and users, started and stopped by the tests."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pwd

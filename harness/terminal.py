@@ -1,7 +1,5 @@
 """A pseudo-terminal on a laptop, for testing interactive runs and a window that is closed."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

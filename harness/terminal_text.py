@@ -1,7 +1,5 @@
 """Compute what a terminal displays for a command's output."""
 
-from __future__ import annotations
-
 import re
 
 _TOKENS = re.compile(r"\x1b\[\??[\d;]*[A-Za-z]|\n|\r|[^\x1b\n\r]+")

@@ -13,8 +13,6 @@ OrchestratorError                      1   failed, nothing changed on any host
 └── InterruptedRunError    129, 130, 143   a signal interrupted the command
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Literal

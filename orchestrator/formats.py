@@ -3,8 +3,6 @@
 Each file has a format number under the key `format`. The number rises when the file's structure changes.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from pydantic import BaseModel, ValidationError

@@ -1,7 +1,5 @@
 """The base classes of every pydantic model that is stored in a file, or printed with `--json`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self, get_origin

@@ -3,8 +3,6 @@
 The adapters implement these interfaces for real hosts and stores. The simulator in the tests implements them too.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Describe failures for the operator. The text of Python's own exceptions is written for programmers."""
 
-from __future__ import annotations
-
 import re
 
 from pydantic import ValidationError

@@ -5,8 +5,6 @@ does not use as unused (SC2034). shellcheck sees each file separately, so `EXCLU
 cause.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """`python -m tools.executable WHEEL TARGET`: build one file that runs on Linux with this CPU architecture."""
 
-from __future__ import annotations
-
 import json
 import platform
 import subprocess

@@ -4,8 +4,6 @@
 replaces the earlier record. `make check` fails if a line of that record is gone, and no upgrade note names it.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import re

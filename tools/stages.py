@@ -6,8 +6,6 @@ order STAGE...            print the stages, first those that have failed
 check STAGE...            fail unless each has passed on this code, or its line says why it was not repeated
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import subprocess

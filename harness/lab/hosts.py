@@ -1,7 +1,5 @@
 """The lab's hosts, and the files that are copied to each host before its first start."""
 
-from __future__ import annotations
-
 import io
 import secrets
 import tarfile

@@ -4,8 +4,6 @@ Nothing here uses the product. Commands run on the hosts through `docker exec`, 
 test sees the actual state and does not depend on the product's own report.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

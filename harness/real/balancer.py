@@ -4,8 +4,6 @@ The layout is that of kubeadm's "High Availability Considerations". The lab has 
 keepalived: the endpoint's name leads to one master's haproxy.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

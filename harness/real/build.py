@@ -3,8 +3,6 @@
 Kubernetes comes from conda-forge and etcd from Debian. Go builds the versions that they lack, and our own two programs.
 """
 
-from __future__ import annotations
-
 import fcntl
 import json
 import os

@@ -1,7 +1,5 @@
 """The real lab's cluster. Tests inspect it with kubectl and etcdctl, never with the product."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

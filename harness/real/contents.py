@@ -1,7 +1,5 @@
 """List every object on an API server, to compare the cluster with its state at backup time."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from hashlib import sha256

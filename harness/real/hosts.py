@@ -1,7 +1,5 @@
 """Start, inspect and remove the containers that are the real lab's hosts. A layout installs the cluster on them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

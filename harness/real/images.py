@@ -1,7 +1,5 @@
 """Build the real lab's images: the host image, and the pod images as one archive for `ctr images import`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """LAYOUT=kubeadm: three control planes with stacked etcd and a worker, by `kubeadm init` and `kubeadm join`."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The description of a real cluster: its hosts, its file locations, and how it is installed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path

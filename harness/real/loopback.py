@@ -1,7 +1,5 @@
 """A real control plane on loopback: one etcd, one API server and the controllers, without a kubelet."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Observers of a run: a probe of every API server and control plane process, and client-go informers."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

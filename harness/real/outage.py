@@ -1,7 +1,5 @@
 """Summarize a probe's log: how long each API server was unavailable, and which processes outlived their etcd."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

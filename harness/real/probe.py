@@ -8,8 +8,6 @@ Each request opens a new connection, like a load balancer's health check. Proces
 where a container's processes are the descendants of its init process.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import ssl

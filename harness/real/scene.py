@@ -1,7 +1,5 @@
 """A real cluster with known objects: create them, back them up, change them, and compare them with the backup."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """A kubeadm cluster with a bastion and many workers, which are cheap because they have only the pause image."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

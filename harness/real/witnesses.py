@@ -1,7 +1,5 @@
 """What the hosts themselves tell about a run: their mount tables and their journals. Times are those of `now_s`."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """Identify the build, because two builds can have the same version number."""
 
-from __future__ import annotations
-
 import hashlib
 from functools import cache
 from pathlib import Path

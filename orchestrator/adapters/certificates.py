@@ -1,7 +1,5 @@
 """Read a host's archived certificates, as `lib/kubernetes/certificate.sh` would on the host, and compare CAs."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from base64 import b64decode

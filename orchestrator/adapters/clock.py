@@ -1,7 +1,5 @@
 """The clock of the machine that runs this program."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The debug log that every command writes on the operator's machine."""
 
-from __future__ import annotations
-
 import logging
 import os
 import re

@@ -1,7 +1,5 @@
 """The command to suggest for a local file that cannot be used."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

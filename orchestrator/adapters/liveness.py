@@ -29,8 +29,6 @@ This module knows nothing of SSH. It counts ticks instead of reading a clock, so
 count against a host. `tests/sim/test_reconnects.py` tests the rules with generated delays and faults.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Local socket helpers: Unix sockets and HTTP over them, and finding a free port."""
 
-from __future__ import annotations
-
 import http.client
 import socket
 import tempfile

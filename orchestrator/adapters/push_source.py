@@ -3,8 +3,6 @@
 Each class implements ``ports.PushSource``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Find and read the templates that ship with the package: the shell scripts for hosts, and the texts of reports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import orchestrator

@@ -1,7 +1,5 @@
 """Ask a local etcd, etcdutl or etcdctl for its version."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

@@ -9,8 +9,6 @@ Bytes that were written to a socket cannot be overtaken or taken back. So they w
 This module knows nothing of SSH, and reads only the event loop's clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

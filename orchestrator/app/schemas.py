@@ -1,7 +1,5 @@
 """The JSON Schemas of all file formats, and of the documents that commands print with `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

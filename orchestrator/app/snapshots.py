@@ -1,7 +1,5 @@
 """Turn the operator's snapshot argument into a readable snapshot. Every command uses this module for that."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Abort a run whose plan has become stale, so that the API servers do not stay down."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The `backup` command and its subcommands."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

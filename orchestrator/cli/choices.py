@@ -3,8 +3,6 @@
 Click does the parsing, and its command objects define which options each command accepts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 A completion that fails offers nothing, because an error message would corrupt the line that is being typed.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable
 from pathlib import Path

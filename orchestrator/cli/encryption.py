@@ -1,7 +1,5 @@
 """The option `--unencrypted`, which `backup`, `backup schedule` and `fleet` share."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from typing import Annotated

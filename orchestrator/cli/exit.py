@@ -1,7 +1,5 @@
 """Run a use case, print its result or its error, and exit with the right code, even if the terminal is gone."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

@@ -1,7 +1,5 @@
 """The `fleet` command, which runs one action on many clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path

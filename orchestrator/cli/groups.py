@@ -1,7 +1,5 @@
 """Command groups: lazy loading, the headings in `--help`, and suggestions for mistyped commands."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module

@@ -1,7 +1,5 @@
 """The `init` command, which writes the first inventory of a cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

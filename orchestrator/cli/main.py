@@ -3,8 +3,6 @@
 The rest of the program is imported only when a command runs, so that help and completion are fast.
 """
 
-from __future__ import annotations
-
 import re
 import signal
 import sys

@@ -1,7 +1,5 @@
 """The commands that read Kubernetes objects from a snapshot: `snapshot ls`, `snapshot get` and `snapshot diff`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -3,8 +3,6 @@
 Typer's `rich_help_panel` works only with rich's help formatter, which is too slow to import.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

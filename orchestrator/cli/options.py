@@ -3,8 +3,6 @@
 Their callbacks reject invalid values before the command connects to any host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated

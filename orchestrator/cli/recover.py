@@ -1,7 +1,5 @@
 """The commands for objects in a running cluster: `changes` shows what was done to them, and `recover` undoes it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The `rehearse` command, which test-restores a backup."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The commands that restore a cluster: `check`, `plan`, `restore` and `apply`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The commands that continue an interrupted plan or repeat a part of a restore: `resume`, `restart-workers`, `join`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

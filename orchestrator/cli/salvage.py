@@ -1,7 +1,5 @@
 """The commands for masters that have lost their data or their files: `salvage` and `put-back`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The `backup schedule` and `backup status` commands."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 from typing import Annotated

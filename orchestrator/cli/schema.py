@@ -1,7 +1,5 @@
 """The `schema` command, which prints the JSON Schema of a file format or of a command's `--json` output."""
 
-from __future__ import annotations
-
 import json
 from typing import Annotated
 

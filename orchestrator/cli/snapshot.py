@@ -1,7 +1,5 @@
 """The `snapshot` commands. They connect to a host only to read a file that is stored there."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Helpers that reduce the startup time."""
 
-from __future__ import annotations
-
 import gc
 import os
 

@@ -1,7 +1,5 @@
 """The commands that show current and past runs: `status`, `runs` and `report`."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Protect a command from closed standard streams and from broken pipes."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

@@ -1,7 +1,5 @@
 """The `abort`, `rollback`, `finish` and `unlock` commands, which undo or close a run."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 import typer

@@ -1,7 +1,5 @@
 """The `version` command, which prints the versions that a bug report needs."""
 
-from __future__ import annotations
-
 import platform
 from importlib.metadata import PackageNotFoundError, version
 

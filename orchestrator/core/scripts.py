@@ -1,7 +1,5 @@
 """Rendering of the shell scripts that hosts run, from the templates in `templates/`."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping

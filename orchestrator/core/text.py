@@ -1,7 +1,5 @@
 """Formatting and parsing of quantities, lists of names and untrusted text."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Parse the times and periods that operators type. Every form that this program prints is accepted."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, timedelta, tzinfo

@@ -3,8 +3,6 @@
 Nested aliases can expand a few lines to gigabytes, and libyaml's composer recurses without a limit.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Analyze command lines: the executables that they start, their shell variables, and their `docker run` containers."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Commands, findings and defaults that several distributions share."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core import timeouts

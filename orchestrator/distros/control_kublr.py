@@ -6,8 +6,6 @@ containers' processes itself. With kubelet down, nothing restarts those processe
 Source: the vendor's page "Backup and restore of etcd database", "Manually restoring a snapshot".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

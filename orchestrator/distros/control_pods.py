@@ -5,8 +5,6 @@ A restore stops the pods by moving their manifests away, so the container runtim
 Source: Kubernetes documentation, "Creating Highly Available Clusters with kubeadm" and "Ports and Protocols".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Once a unit has stopped, its process has exited, so a restore need not wait for the controllers' ports to close.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read an encryption configuration that is not on its host yet. A host summarizes its own, so its keys stay there."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

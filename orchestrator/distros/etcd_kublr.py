@@ -6,8 +6,6 @@ the pod starts.
 Source: the vendor's page "Backup and restore of etcd database".
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from contextlib import suppress

@@ -7,8 +7,6 @@ Source: kubeadm's manifest (cmd/kubeadm/app/phases/etcd/local.go); Kubernetes do
 for Kubernetes".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

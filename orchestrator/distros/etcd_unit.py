@@ -7,8 +7,6 @@ Source: etcd's documentation, "Configuration options" and "Clustering guide"; th
 etcd-server and of etcd's own contrib/systemd.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath

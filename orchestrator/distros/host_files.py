@@ -3,8 +3,6 @@
 etcd's data is not included. Binaries are not included either, because they come from packages.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Parse a host's YAML in bounded time and memory, whatever the text contains, and write YAML for a host."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Read the configuration of etcd and of the API server from static pod manifests."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath

@@ -4,8 +4,6 @@ The snapshot's mirror pod decides what is right. A real file that matches it is 
 because the file has the operator's comments, and nothing from admission.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts

@@ -4,8 +4,6 @@ Source: Kubernetes 1.34, pkg/kubelet/config/common.go; for references such as `$
 third_party/forked/golang/expansion/expand.go.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import ChainMap

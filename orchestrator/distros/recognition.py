@@ -4,8 +4,6 @@ Each guess comes with its reason, for the operator. Sources: the sample inventor
 of Kublr's Nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from orchestrator.core.hosts.bare import unsupported_manager

@@ -4,8 +4,6 @@ Source: etcd 3.5, server/etcdmain/config.go and pkg/flags/flag.go. Every flag, s
 environment variable, such as `ETCD_PEER_CERT_FILE`. A flag on the command line takes precedence.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ kubelet runs every regular file whose name does not begin with a dot, whatever i
 follows links, and skips directories and files that are not pods. Source: Kubernetes 1.34, pkg/kubelet/config/file.go.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import posixpath

@@ -5,8 +5,6 @@ files and expands variables only when it starts the service, so this module imit
 systemd.exec(5), "Environment"; systemd.service(5), "Command lines"; systemd 252, src/basic/env-file.c and env-util.c.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Perform the action of a plan's step: run a command on a host, push a file, run a hook or prompt the operator."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass

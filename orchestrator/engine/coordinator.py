@@ -10,8 +10,6 @@ All decisions are made in `core`:
 - The plan gives the next step.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Stop waiting for work that must not hold up the run. Whether a host is unreachable is decided by its connection."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ A new attempt settles each host before using it. It waits until the actions of o
 fences those attempts, and reads the host's markers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -10,8 +10,6 @@ A start marker without an end marker means that the result is unknown: the lapto
 the hook was killed. The operator must then decide how to continue.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace

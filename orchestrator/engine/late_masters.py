@@ -4,8 +4,6 @@ The run skips such a late master, and stays open until `resume` has restored it.
 phases that is safe.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Query the hosts for the facts that planning needs, and read their small files. This changes nothing on any host."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Collection, Mapping

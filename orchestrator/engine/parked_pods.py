@@ -4,8 +4,6 @@ Nothing is recorded. The API server knows which pods are parked, and each host k
 attempt can continue from there. `core.applications.parking` explains why pods are parked.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping

@@ -8,8 +8,6 @@ A worker takes part only if the plan says so, or if one of its pods was replaced
 queried while the API is down.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Run probes, either once or repeatedly until they succeed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Record the timing of the outage, and the members' HashKVs that verify the restore, while a plan is executed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.model.outcome import ProbeVerdict

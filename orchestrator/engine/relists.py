@@ -1,7 +1,5 @@
 """Run the steps of `core.plans.relists`, in batches, while the controllers start."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress

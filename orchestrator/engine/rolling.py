@@ -5,8 +5,6 @@ does not delay the others. The workers that the plan or this attempt could not r
 then. A host whose kubelet cannot reach an API server is left untouched, and counts as failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Run steps on their hosts: check whether a step is needed, perform its action, and verify the effect."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice, pairwise, takewhile

@@ -3,8 +3,6 @@
 The last signal determines the exit code of an interrupted command.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import dataclass
 

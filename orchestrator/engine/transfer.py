@@ -8,8 +8,6 @@ If a host's stream breaks, the host is queried for the number of verified bytes 
 chain starts at a master that has the whole file by then, or else at the laptop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

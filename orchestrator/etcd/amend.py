@@ -11,8 +11,6 @@ differs from `etcdutl --bump-revision --mark-compacted` in two ways:
   an old follower that receives a snapshot meanwhile (etcd issues 10079 and 11817).
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

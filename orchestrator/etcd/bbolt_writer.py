@@ -3,8 +3,6 @@
 Like etcd's own files, the result has no freelist; bbolt finds the free pages when it opens the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain
 

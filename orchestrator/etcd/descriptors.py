@@ -3,8 +3,6 @@
 The descriptors are built at import, so there is no generated code to keep in step with that package's version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

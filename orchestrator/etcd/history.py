@@ -7,8 +7,6 @@ A *position* identifies one revision of one key, and positions ascend with revis
 ordinals as positions. The records in the scratch file follow them, numbered by byte offset.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from bisect import bisect_right

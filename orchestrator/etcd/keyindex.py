@@ -4,8 +4,6 @@ A dict of a million keys takes about 250 MB. Here the keys are stored end to end
 sorted table of hashes. That takes about 24 bytes per key, plus the key itself.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterator

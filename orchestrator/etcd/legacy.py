@@ -15,8 +15,6 @@ version of a member that is down may be unknown when the plan is made.
 | 3.2.10 | a database must list its free pages          | `core/checks/bump.py`                          |
 """
 
-from __future__ import annotations
-
 from orchestrator.etcd.versions import split_version
 
 

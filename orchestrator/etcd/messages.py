@@ -3,8 +3,6 @@
 Source: etcd v3.6.16 api/etcdserverpb/{raft_internal,rpc}.proto, api/mvccpb/kv.proto; raft/raftpb/raft.proto.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from google.protobuf.message import DecodeError

@@ -3,8 +3,6 @@
 Any field that is not known here raises ``UnsupportedError``, because it could change what the request does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import IntEnum
 from itertools import islice

@@ -7,8 +7,6 @@ Source: etcd v3.6.16 server/etcdserver/{txn/txn,apply/apply,apply/apply_auth}.go
 server/lease/lessor.go.
 """
 
-from __future__ import annotations
-
 import operator
 from bisect import bisect_left, insort
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Parse and compare versions: those of etcd, of Kubernetes, and of this program."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

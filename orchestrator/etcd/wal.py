@@ -10,8 +10,6 @@ padding to a multiple of 8 bytes. Zeros follow the last frame, because files are
 Source: etcd 3.5 server/storage/wal (wal.go, encoder.go, decoder.go), walpb/record.proto; raft/raftpb/raft.proto.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterable, Iterator

@@ -7,8 +7,6 @@ Every length is checked before it is used, and the entries that are held back ar
 therefore raises ``WalError``, in time and memory at most proportional to its size.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -4,8 +4,6 @@ To still detect damage, an entry is skipped only if its condition and its write 
 and the number of entries must match their first and last index.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress

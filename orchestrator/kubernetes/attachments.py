@@ -3,8 +3,6 @@
 Source: kubernetes/kubernetes pkg/volume/csi (getAttachmentName), and kubernetes-csi/external-attacher pkg/controller.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from hashlib import sha256

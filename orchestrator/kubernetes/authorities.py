@@ -1,7 +1,5 @@
 """The CA certificates that a cluster publishes to its clients."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """ClusterRoleBindings, as the API server stores them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from orchestrator.kubernetes.outlines import read_outline

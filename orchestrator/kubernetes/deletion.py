@@ -1,7 +1,5 @@
 """Read and remove the mark that the API server puts on an object whose deletion has begun."""
 
-from __future__ import annotations
-
 import json
 
 from orchestrator.kubernetes.fields import PROTOBUF_PREFIX, ObjectError, read_document

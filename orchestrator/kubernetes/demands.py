@@ -1,7 +1,5 @@
 """What a pod takes of its Node, as kubelet counts it when it admits the pod (component-helpers, `PodRequests`)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@
 decodes the object.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from functools import lru_cache, partial

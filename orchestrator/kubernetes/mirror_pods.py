@@ -6,8 +6,6 @@ admission (k8s.io/apiserver, pkg/endpoints/handlers/create.go). That reveals an 
 Source: Kubernetes, pkg/kubelet/config/common.go (applyDefaults) and pkg/kubelet/pod/mirror_client.go.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Compare a pod with its successor."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The outlines of a cluster's objects at one point in time. Each is decoded on demand."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping

@@ -5,8 +5,6 @@ That package decodes in C, which 50,000 pods need, and it keeps the fields that 
 the field numbers with the table that is generated from Kubernetes' sources.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from collections.abc import Callable, Iterable, Mapping

@@ -4,8 +4,6 @@ Such a pod does not start, but its controller counts it and does not replace it.
 scheduler it names (kubernetes/kubernetes, pkg/registry/core/pod/storage/storage.go).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from orchestrator.kubernetes.fields import ObjectError

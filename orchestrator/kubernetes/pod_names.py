@@ -3,8 +3,6 @@
 Source: k8s.io/apiserver, pkg/storage/names/generate.go.
 """
 
-from __future__ import annotations
-
 MAX_GENERATED_LENGTH = 63
 _RANDOM_LENGTH = 5
 

@@ -1,7 +1,5 @@
 """What a pod requires of its place, from the view `PodScheduling`. Only the scheduler enforces it, and only once."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -10,8 +10,6 @@ Source of the JSON formats, in k8s.io/apimachinery: pkg/apis/meta/v1/{time,micro
 pkg/api/resource/quantity.go, pkg/util/intstr; in k8s.io/apiextensions-apiserver: pkg/apis/apiextensions/v1/marshal.go.
 """
 
-from __future__ import annotations
-
 import json
 import struct
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Match label selectors, and the rules of admission webhooks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 

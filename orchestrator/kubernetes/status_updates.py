@@ -3,8 +3,6 @@
 Apart from Leases and Events, most of a cluster's writes are such updates.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from typing import NamedTuple
 

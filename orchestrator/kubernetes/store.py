@@ -1,7 +1,5 @@
 """Find the live Kubernetes objects of a snapshot by resource, namespace and name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The HTML report in a real browser: no error, nothing cut off on a narrow screen, and printable."""
 
-from __future__ import annotations
-
 import html
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The laptop's memory use does not grow with the snapshot, because the file is memory-mapped and streamed."""
 
-from __future__ import annotations
-
 import os
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """`make docs` builds every page into the site without a warning."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

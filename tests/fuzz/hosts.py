@@ -5,8 +5,6 @@ target: either one parser, or a distribution followed by all checks. A finding i
 declare, a run longer than 10 s, or more than 1 GB of memory.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 import sys

@@ -4,8 +4,6 @@ A finding is an error other than the reader's own, more than 10 s for one file, 
 prints executions, coverage and findings, and writes the input of each finding to a file `crash-...`.
 """
 
-from __future__ import annotations
-
 import random
 import struct
 import sys

@@ -4,8 +4,6 @@ An input is read as a segment, and as a list of requests in a segment with valid
 behind those. A finding is an error other than a refusal, more than 10 s for one input, or more than 1 GB of memory.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

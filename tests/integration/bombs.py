@@ -4,8 +4,6 @@ Run as `python -m tests.integration.bombs NAME`. A separate process is needed be
 pydantic and libyaml allocate.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib
 import json

@@ -1,7 +1,5 @@
 """Small responses from a host must not cause excessive memory use or endless work."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Checks of the Containerfile that need no container engine."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """Every parser of host output takes linear time on long input."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """The wheel has every file of the checkout's data directories, including those that no restore reads."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import zipfile

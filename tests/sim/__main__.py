@@ -3,8 +3,6 @@
 For each violation, the command prints the smallest scenario that reproduces it.
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from multiprocessing import Pool

@@ -1,7 +1,5 @@
 """Actions on a simulated host, with the markers and locking of `templates/act.sh` and `templates/host.sh`."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import Lock
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The baseline: a restore without faults, simulated once."""
 
-from __future__ import annotations
-
 from functools import cache
 
 from tests.sim.scenario import ScenarioResult, run_scenario

@@ -1,7 +1,5 @@
 """Mutations that make the product trust the report of a single host."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 

@@ -4,8 +4,6 @@ Damage on that host does not count, because no tool can help a master that works
 hosts must stay unharmed, and a run that fails must name the Byzantine host.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The forged state is on the host's own disk, like everything else that a host reports. The other hosts are honest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from orchestrator.core.model.hooks import LocalHook

@@ -1,7 +1,5 @@
 """Virtual time: an event loop that never waits, and its clock."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 from collections import deque

@@ -1,7 +1,5 @@
 """The initial state of the simulated cluster, and the plan that restores it."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from functools import cache

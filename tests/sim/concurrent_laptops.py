@@ -1,7 +1,5 @@
 """Scenarios in which two laptops work at the same time."""
 
-from __future__ import annotations
-
 import asyncio
 
 from orchestrator.core.inventory.inventory import Inventory

@@ -1,7 +1,5 @@
 """The file system of a simulated host. A directory exists if it contains a file."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 from bisect import bisect_left, insort

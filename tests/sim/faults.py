@@ -1,7 +1,5 @@
 """Fault injection between a laptop and its hosts: what fails, and at which call."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

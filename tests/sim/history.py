@@ -1,7 +1,5 @@
 """The data of one etcd member, reduced to what a restore can distinguish."""
 
-from __future__ import annotations
-
 import json
 import zlib
 from dataclasses import dataclass, replace

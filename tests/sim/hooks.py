@@ -5,8 +5,6 @@ if the operator has declared it rerunnable. Masters may start only after the hoo
 has confirmed that its work is done.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """One simulated machine: its disk, its units, its etcd pod, and the actions that laptops send to it."""
 
-from __future__ import annotations
-
 import asyncio
 import zlib
 from collections.abc import Iterator

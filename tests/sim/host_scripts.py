@@ -4,8 +4,6 @@ The product may use only registered commands; the simulator raises an error for 
 has a pause, in which the process can die.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Invariants that must hold under every fault. They are checked after every command and every second."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The operator's laptop, which starts a restore and may crash. Another laptop then takes over the run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext

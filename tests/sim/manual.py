@@ -1,7 +1,5 @@
 """The simulated scripts of the manual strategy. Each mirrors its real script; one of them runs etcd's own tool."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.etcd.ids import parse_initial_cluster, predict_ids

@@ -4,8 +4,6 @@ A mutation changes the product's own code or plan. If that code is a shell scrip
 version of the script.
 """
 
-from __future__ import annotations
-
 from asyncio import Lock
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """An operator who runs every `next:` line as printed. From any state, this must lead to a serving cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import cast

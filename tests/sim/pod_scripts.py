@@ -1,7 +1,5 @@
 """The simulated scripts that stop pods, hold a worker's kubelet and restart the worker."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The pods of a simulated worker, its kubelet's view of them, and the invariants that protect them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 

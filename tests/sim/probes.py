@@ -1,7 +1,5 @@
 """The simulated read-only scripts (probes) and their output."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """The simulated scripts of `put-back` and its undo, and the plan that uses them."""
 
-from __future__ import annotations
-
 import hashlib
 
 from orchestrator.core.backups.catalog import FileFingerprint

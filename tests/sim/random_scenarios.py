@@ -1,7 +1,5 @@
 """Generate random scenarios. A seed determines the faults and the behaviour of the vendor's software."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from random import Random
 

@@ -1,7 +1,5 @@
 """One laptop's connection to a simulated host: ``ports.Remote`` with fault injection."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import math

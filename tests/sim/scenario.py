@@ -1,7 +1,5 @@
 """Run one scenario: interrupt a restore, resume it until it is done, and check the final state of the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

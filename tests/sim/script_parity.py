@@ -1,7 +1,5 @@
 """Run a simulated script and the real script of the same name on hosts with identical files."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """With one Byzantine host, only the operator's plan runs, no other host is harmed, and errors name that host."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from zlib import crc32

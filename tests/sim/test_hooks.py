@@ -1,7 +1,5 @@
 """Interrupt hooks for persistent volumes at every call: a hook runs again only if it reported a failure."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import product
 

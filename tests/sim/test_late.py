@@ -1,7 +1,5 @@
 """A master falls behind: the others serve without it, and a later attempt restores it."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from itertools import product

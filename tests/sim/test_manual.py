@@ -1,7 +1,5 @@
 """Interrupt and undo the manual strategy at every call, and compare its simulated scripts with the real ones."""
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import cache
 from itertools import product

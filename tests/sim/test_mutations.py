@@ -1,7 +1,5 @@
 """Mutation tests: each mutation of the product must cause the expected violation."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.byzantine_mutations import BYZANTINE_MUTATIONS

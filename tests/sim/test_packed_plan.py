@@ -1,7 +1,5 @@
 """A run whose plan is stored packed continues from another laptop."""
 
-from __future__ import annotations
-
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.packed_plan import MAX_PLAIN_HOSTS, PACKED_KEY
 from tests.sim.faults import Fault, FaultKind

@@ -1,7 +1,5 @@
 """Parked pods: the workers are left alone in the outage, and no crash leaves a pod parked unnamed, or running twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The size of a very large cluster's plan. Building it takes seconds, which is too long for a unit test."""
 
-from __future__ import annotations
-
 from orchestrator.app.restore.saved_plan import MAX_SAVED_PLAN_BYTES
 from orchestrator.core.model.plan import parse_plan
 from tests.support.wide_plans import wide_plan

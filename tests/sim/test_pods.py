@@ -1,7 +1,5 @@
 """Held workers: no pod runs twice or loses its grace period, and no kubelet stays down, whatever interrupts the run."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import cache
 

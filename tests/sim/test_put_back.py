@@ -1,7 +1,5 @@
 """Interrupt `put-back` at every call: the masters end up with either all new files or all old ones."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from functools import cache

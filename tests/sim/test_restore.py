@@ -1,7 +1,5 @@
 """Interrupt a restore of three masters and a worker at every call: the final state is always the same."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

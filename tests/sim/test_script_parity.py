@@ -4,8 +4,6 @@ Probes that need a running systemd, a network or etcd (inactive or running units
 readiness, leases, restarts, member agreement) are covered by the tests of those scripts instead.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

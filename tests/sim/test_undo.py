@@ -1,7 +1,5 @@
 """Interrupt an abort, rollback or finish at every call: the cluster ends on the old or only the restored data."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from functools import cache

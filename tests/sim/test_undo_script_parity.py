@@ -1,7 +1,5 @@
 """Compare the simulated scripts that undo or finish a run with the real ones, as `test_script_parity` does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Many workers on a thin link: only dead and hung workers are marked as failed, and the outage does not grow."""
 
-from __future__ import annotations
-
 from tests.sim.clock import VirtualClock
 from tests.sim.wide import restore_wide
 

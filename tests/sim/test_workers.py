@@ -1,7 +1,5 @@
 """Restart several workers: each is restarted, and at most one batch is out of service, whatever interrupts the run."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import cache
 

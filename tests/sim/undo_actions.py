@@ -1,7 +1,5 @@
 """The simulated scripts that undo a run or remove its leftovers. Each mirrors its real script."""
 
-from __future__ import annotations
-
 from tests.sim.actions import ScriptCall
 from tests.sim.host import SimHost
 from tests.sim.host_scripts import REFUSED, SimScript, checksums, refuses

@@ -1,7 +1,5 @@
 """Mutations of abort, rollback and finish, and of the code that makes data survive a power cut."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 

@@ -1,7 +1,5 @@
 """The simulated probes that check an undone run and its leftovers."""
 
-from __future__ import annotations
-
 from tests.sim.actions import ScriptCall
 from tests.sim.history import MemberHistory
 from tests.sim.host import SimHost

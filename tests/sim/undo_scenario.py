@@ -1,7 +1,5 @@
 """Scenarios that abort, roll back or finish a restore. Both the restore and the undo may be interrupted."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The parts of systemd that a restore uses: units, drop-ins with a condition, and the start at boot."""
 
-from __future__ import annotations
-
 import re
 
 from tests.sim.disk import Disk

@@ -3,8 +3,6 @@
 The masters and the first two workers are simulated hosts. The others are stand-ins, which only respond or time out.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import zlib

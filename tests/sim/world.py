@@ -1,7 +1,5 @@
 """The simulated cluster: its hosts, its etcd, and the API servers that write to it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field

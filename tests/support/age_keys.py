@@ -1,7 +1,5 @@
 """An age key, and a small snapshot to encrypt with it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 CORPUS = Path(__file__).parents[1] / "fuzz/corpus/kubernetes.db"

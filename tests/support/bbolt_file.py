@@ -5,8 +5,6 @@ etcd uses the machine's page size: usually 4 KiB, but 64 KiB on some arm64 and p
 Source: bbolt v1.4.3 internal/common/{page,meta,inode}.go. Like etcd's files, the result has no freelist.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 

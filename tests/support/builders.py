@@ -4,8 +4,6 @@ The plan comes from the product's own planner and templates. Every builder retur
 values that it cares about with keyword arguments, ``dataclasses.replace`` or ``model_copy``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, replace
 from functools import cache

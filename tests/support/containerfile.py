@@ -1,7 +1,5 @@
 """The instructions of the Containerfile."""
 
-from __future__ import annotations
-
 import re
 
 from tools.docs.markdown import ROOT, read

@@ -1,7 +1,5 @@
 """A Dask scheduler and workers on loopback, over TLS. Each worker has its own copy of the fleet's directory."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Encryption configurations, and values as an API server encrypts them at rest."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from base64 import b64encode

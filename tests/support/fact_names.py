@@ -1,7 +1,5 @@
 """Find the names of the facts that a module reads. A ``*`` stands for a variable part of a name."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 

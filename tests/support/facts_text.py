@@ -1,7 +1,5 @@
 """Facts in the format that a host's script prints (templates/host/lib/facts/facts.sh)."""
 
-from __future__ import annotations
-
 MARK = "7d0b6e3a-7c1f-4f0e-9a55-0f6c1d1f2a3b"
 
 

@@ -1,7 +1,5 @@
 """A fleet that exists only as files: inventories, one backup per cluster, and the fleet file."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from collections.abc import Iterable

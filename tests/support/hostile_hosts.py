@@ -1,7 +1,5 @@
 """Discover every parser of host output, and provide hostile strings to feed them."""
 
-from __future__ import annotations
-
 import builtins
 import contextlib
 import importlib

@@ -1,7 +1,5 @@
 """Validates a document against the schema that the product prints."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import jsonschema

@@ -1,7 +1,5 @@
 """A temporary home directory for a command, and the files that the command leaves in it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The archive and the Nodes of kubeadm's masters `old-N` at 10.0.0.N, and empty machines to replace them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace

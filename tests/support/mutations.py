@@ -4,8 +4,6 @@ Half of the mutants keep the original sha256 trailer, as after damage on disk or
 trailer, as if the file had been damaged before it was saved; a flipped byte in a value is then undetectable.
 """
 
-from __future__ import annotations
-
 import random
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A real sshd that takes passwords and one-time codes through PAM, and records each one that it receives."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.sshd import Sshd

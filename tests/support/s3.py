@@ -1,7 +1,5 @@
 """An S3 server on loopback whose link can be slow, stall or be cut."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """In-memory consoles, a manually advanced clock, and comparison with the files in `golden/`."""
 
-from __future__ import annotations
-
 import io
 import os
 from collections.abc import Callable

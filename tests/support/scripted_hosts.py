@@ -1,7 +1,5 @@
 """The real coordinator on small hand-made plans, in virtual time, with stand-ins for the hosts' connections."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterable

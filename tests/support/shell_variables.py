@@ -4,8 +4,6 @@ The script is followed from top to bottom, into every branch and every called fu
 shell's grammar that the templates use.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

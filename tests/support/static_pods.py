@@ -1,7 +1,5 @@
 """Manifests of static pods that mount paths of their host."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Observe the files and processes of a running command, which may appear and disappear at any moment."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 import time

@@ -1,7 +1,5 @@
 """The plan of a large cluster, with long names and random UIDs and host keys, which compress as badly as real ones."""
 
-from __future__ import annotations
-
 import base64
 import random
 import uuid

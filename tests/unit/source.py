@@ -1,7 +1,5 @@
 """The product's source, for the tests that inspect it. Parsing is slow, so each file is parsed only when needed."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

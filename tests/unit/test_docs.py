@@ -1,7 +1,5 @@
 """The documentation is accurate: its commands parse, its links and files exist, and its inventories are valid."""
 
-from __future__ import annotations
-
 import ast
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The facts that host scripts print are those that modules read."""
 
-from __future__ import annotations
-
 import ast
 import re
 from fnmatch import fnmatchcase

@@ -4,8 +4,6 @@ Parsers are discovered by the prefixes `parse_` and `read_` and called according
 parser is covered automatically. Its documented errors are those after "Raises" in its own or its module's docstring.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import re
 import shlex

@@ -1,7 +1,5 @@
 """docs/reference/ is accurate: the checks and exit codes match the code."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Install Python, which Ansible needs, on the lab's hosts."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import tarfile

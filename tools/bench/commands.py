@@ -6,8 +6,6 @@
 LAPTOP_PROGRAM measures another release.
 """
 
-from __future__ import annotations
-
 import compileall
 import os
 import sys

@@ -4,8 +4,6 @@ That cluster exists only inside its own namespaces, so this module starts itself
 it needs a quorum of other masters.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

@@ -1,7 +1,5 @@
 """Record what a real API server and its controllers store for one team, before and during a working day."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Sequence

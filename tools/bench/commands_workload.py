@@ -1,7 +1,5 @@
 """The snapshot and the WAL of a large cluster, as copies of one team's recorded objects and writes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

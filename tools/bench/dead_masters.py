@@ -1,7 +1,5 @@
 """A case of `make bench-disaster`: two of three masters drop all packets, and there is no backup."""
 
-from __future__ import annotations
-
 import shlex
 import time
 from pathlib import Path

@@ -11,8 +11,6 @@ Deployment that is created at that moment has a node.
     MS        round trip between the laptop and each host, in milliseconds (0); not for `dead`
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

@@ -1,7 +1,5 @@
 """The peer of `snapshot replay`: a real etcd that applies the same entries."""
 
-from __future__ import annotations
-
 import http.client
 import os
 import subprocess

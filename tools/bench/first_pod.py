@@ -1,7 +1,5 @@
 """Wait until a cluster works: it accepts a new Deployment, and gives that Deployment's pod a node."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import ssl

@@ -3,8 +3,6 @@
 Usage: `python -m tools.bench.laptop INVENTORY SNAPSHOT`. It is a separate process, so that its memory can be measured.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

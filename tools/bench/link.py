@@ -3,8 +3,6 @@
 They need no netem, which many kernels lack. Unlike a real link, they lose no packets and have no slow start.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

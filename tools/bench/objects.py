@@ -4,8 +4,6 @@
 does not exist yet. `recover` runs twice: with `--kubeconfig`, and through a master behind an sshd on loopback.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -4,8 +4,6 @@ The cluster is real kubeadm with one master and one worker. The other Nodes and 
 the API server and the controllers are stopped.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

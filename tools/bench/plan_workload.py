@@ -3,8 +3,6 @@
 Each team has one copy of the namespace. Names are replaced by others of the same length, so the protobuf stays valid.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Mapping

@@ -10,8 +10,6 @@ cluster that was already up stays up and keeps the benchmark's data.
     SIZE_MB   size of the backup (20)
 """
 
-from __future__ import annotations
-
 import json
 import os
 import secrets

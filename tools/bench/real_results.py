@@ -11,8 +11,6 @@ processes ten times a second.
     outlived      the rounds in which an old API server kept running beside the restored etcd
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Each step runs on all masters in parallel and finishes everywhere before the nex
 etcd's leader stops last, and that etcd starts on one master at a time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Each variant starts with the snapshot on the laptop, and does as much as possible while the cluster is still serving.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

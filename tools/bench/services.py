@@ -10,8 +10,6 @@ another Node, so it runs only with `unchanged`, and without the database. Both a
     VARIANTS   a list of orchestrator, manual, floor, unchanged, rollback, moved and replaced (the first three)
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -3,8 +3,6 @@
 Each call is one line of LOG. Unlike a time, their number does not depend on the machine's load.
 """
 
-from __future__ import annotations
-
 import functools
 import sys
 from collections.abc import Callable

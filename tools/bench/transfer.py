@@ -15,8 +15,6 @@ The tools do different amounts of work, and only the product resumes after a bro
 After each round, outside the measured time, the benchmark compares the sha256 on every host.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

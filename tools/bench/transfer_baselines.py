@@ -4,8 +4,6 @@ Each baseline opens its own connections as root, from one process or from one pe
 those processes have exited.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 Each size is generated once and cached under .lab/.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import random

@@ -1,7 +1,5 @@
 """The product's side of `make bench-transfer`: copy one file to all hosts with its adapters, bypassing the CLI."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

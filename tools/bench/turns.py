@@ -1,7 +1,5 @@
 """Run the variants of a benchmark in turns, each equally often."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterable
 

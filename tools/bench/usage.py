@@ -1,7 +1,5 @@
 """Measure the time and the memory of a process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

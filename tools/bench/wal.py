@@ -1,7 +1,5 @@
 """`make bench-wal`: how fast an idle cluster fills etcd's WAL, and what that means for larger clusters."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

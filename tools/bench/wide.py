@@ -7,8 +7,6 @@
 The laptop's files and the output of its commands stay in .real/runs/.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

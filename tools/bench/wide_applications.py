@@ -4,8 +4,6 @@
 `cache`, so its gap shows what the machine's load alone causes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import pairwise
 

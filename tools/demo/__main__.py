@@ -4,8 +4,6 @@ The scenario runs in a child process. This process outlives the child, kills any
 hosts' files.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import functools

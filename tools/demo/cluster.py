@@ -1,7 +1,5 @@
 """A small Kublr cluster on this machine: three masters with a TLS etcd, two workers, SSH on all of them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import shutil

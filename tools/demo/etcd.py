@@ -3,8 +3,6 @@
 Keys and values are base64, 64-bit numbers are strings. Source: etcd api/etcdserverpb/rpc.proto@v3.5.1.
 """
 
-from __future__ import annotations
-
 import base64
 import http.client
 import json

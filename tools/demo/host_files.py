@@ -1,7 +1,5 @@
 """Write the files that a demo host needs for its first boot."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

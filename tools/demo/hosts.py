@@ -5,8 +5,6 @@ directories, all hosts share this machine's network and processes; each listens 
 directory is prefixed to every path. In both cases a host's files are at ``DIRECTORY/hosts/NAME`` on this machine.
 """
 
-from __future__ import annotations
-
 import signal
 import socket
 import subprocess

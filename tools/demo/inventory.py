@@ -1,7 +1,5 @@
 """The demo cluster's inventory, as its operator would write it."""
 
-from __future__ import annotations
-
 from textwrap import indent
 
 from tools.demo.hosts import Host, Site

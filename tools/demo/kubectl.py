@@ -6,8 +6,6 @@ no quorum. The demo's cluster has no Pod objects.
     python -m tools.demo.kubectl LAPTOP ADDRESS,... get KIND,... [-n NAMESPACE | --all-namespaces]
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import signal

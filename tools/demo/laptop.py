@@ -1,7 +1,5 @@
 """The operator's laptop. Its `orchestrator`, `kubectl` and `ssh` know the demo's cluster, and none of the user's."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

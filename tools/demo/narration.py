@@ -1,7 +1,5 @@
 """Print the demo's own text, so that a terminal of 80 columns breaks no word."""
 
-from __future__ import annotations
-
 import shlex
 import textwrap
 from collections.abc import Sequence

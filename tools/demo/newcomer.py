@@ -4,8 +4,6 @@ The operator has only a backup and the address of one master. They interrupt the
 and resume it.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator

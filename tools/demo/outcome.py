@@ -1,7 +1,5 @@
 """Tell a visitor who has restored the cluster whether the data is back."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from orchestrator.core.text import join_names

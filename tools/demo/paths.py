@@ -1,7 +1,5 @@
 """Locate the hosts' files, and format paths for the user."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Simulate an operator who follows a runbook: run its commands on the hosts and check their output."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -5,8 +5,6 @@
 ``python -m tools.demo`` creates the namespaces, starts this module, and cleans up.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

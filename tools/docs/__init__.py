@@ -1,7 +1,5 @@
 """The generated pages of docs/reference/, and the function that renders each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tools.docs import commands, etcd_versions, inventory

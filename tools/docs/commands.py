@@ -1,7 +1,5 @@
 """Generate docs/reference/commands.md from the CLI's definitions of commands, arguments and options."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from typing import Any

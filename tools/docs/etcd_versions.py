@@ -1,7 +1,5 @@
 """Generate docs/reference/etcd-versions.md from the rules that the checks use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Generate docs/reference/inventory.md from the inventory's JSON Schema."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Extract code blocks, inline code, headings and links from the Markdown pages, for the documentation tests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

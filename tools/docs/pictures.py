@@ -3,8 +3,6 @@
 `python -m tools.docs.pictures DIRECTORY` draws them from an earlier `tools.demo --newcomer --folder DIRECTORY`.
 """
 
-from __future__ import annotations
-
 import io
 import re
 import subprocess

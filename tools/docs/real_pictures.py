@@ -1,7 +1,5 @@
 """Draw the README's pictures from commands that run on a terminal against real Kubernetes."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

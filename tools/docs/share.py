@@ -5,8 +5,6 @@
 The archive uses the standard directory layout, so it can be unpacked in /usr/local or ~/.local.
 """
 
-from __future__ import annotations
-
 import gzip
 import io
 import os

@@ -5,8 +5,6 @@ its own release does not serve any more. The releases can be merged because a pr
 is never reused.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

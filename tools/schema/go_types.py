@@ -4,8 +4,6 @@ The `generated.proto` files also have the numbers, but do not say which fields a
 regular expressions are enough to parse the Go source, because gofmt puts every field on its own line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Control the client on each worker (image/client.py), and evaluate its log. Times are those of `logs.now_s`."""
 
-from __future__ import annotations
-
 import json
 import math
 import tempfile

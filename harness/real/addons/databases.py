@@ -1,7 +1,5 @@
 """Replicated PostgreSQL databases, managed by CloudNativePG or by Patroni. Several can exist at once."""
 
-from __future__ import annotations
-
 import json
 import time
 from abc import ABC, abstractmethod

@@ -1,7 +1,5 @@
 """Kill a worker, and decide who wins the race that follows a restore."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Build the add-ons' binaries and images."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tempfile

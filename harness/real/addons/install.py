@@ -1,7 +1,5 @@
 """Install the cluster and its add-ons. Their manifests come from kubeadm and Go's module cache."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

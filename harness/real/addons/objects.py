@@ -1,7 +1,5 @@
 """Read and write objects in the namespace of the databases, web applications and clients."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from string import Template

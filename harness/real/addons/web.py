@@ -1,7 +1,5 @@
 """Stateless applications that can be rolled out."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.real.addons.images import ADDONS_IMAGE

@@ -3,8 +3,6 @@
 A test calls `deploy`, takes a backup, calls `work` with some of the changes, restores, and judges `logs`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass

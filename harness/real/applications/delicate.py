@@ -3,8 +3,6 @@
 They run beside `Applications`, whose namespace and logs they share.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from harness.real.applications import MASTER, WORKER, Applications, manifests

@@ -1,7 +1,5 @@
 """Judge a restore by what the applications have logged. Times are seconds since this machine booted."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The applications' objects. Each pod runs `app.sh` with its host's busybox, so its image is only a name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

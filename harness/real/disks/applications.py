@@ -1,7 +1,5 @@
 """The disk lab's applications. Each is a StatefulSet with at most one pod, which runs `host/writer.sh`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -10,8 +10,6 @@
 Times are seconds since this machine booted.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import stat

@@ -1,7 +1,5 @@
 """Add the stand-in drivers and the real attacher to a layout. They are systemd units, whereas real ones are pods."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Move the applications and change the Nodes, and compare the cluster with what is on the disks."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Collection, Iterator, Mapping

@@ -5,8 +5,6 @@ LAYOUT=hybrid-apart: three hosts run only etcd and no kubelet, two run API serve
 LAYOUT=hybrid-docker: like hybrid, but the unit starts a script that runs etcd in a Docker container.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

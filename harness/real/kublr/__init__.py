@@ -4,8 +4,6 @@ The agent and etcd's start-up script are stand-ins (harness/standins), and the w
 only generates certificates, kubeconfigs and the control plane's manifests. Docker runs on one master, without pods.
 """
 
-from __future__ import annotations
-
 import tempfile
 from hashlib import sha256
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Read the files that accompany an Ansible inventory: `group_vars`, `host_vars` and ansible.cfg."""
 
-from __future__ import annotations
-
 import configparser
 import os
 import re

@@ -4,8 +4,6 @@ A fleet file describes many clusters. It consists of groups, each with a list of
 settings that those clusters share.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

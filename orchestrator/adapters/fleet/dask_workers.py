@@ -5,8 +5,6 @@ are plain text. By default Dask unpickles any object that another machine sends.
 data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import pickle

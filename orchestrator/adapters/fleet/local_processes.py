@@ -5,8 +5,6 @@ reused, because starting one takes longer than verifying a small backup. If a ta
 process is terminated and not reused.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

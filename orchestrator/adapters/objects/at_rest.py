@@ -3,8 +3,6 @@
 Source: k8s.io/apiserver, pkg/storage/value/encrypt/{aes,secretbox}, pkg/server/options/encryptionconfig/config.go.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Callable, Iterable

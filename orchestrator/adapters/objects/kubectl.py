@@ -5,8 +5,6 @@ proxy, and kills it when the shell's standard input closes. That happens wheneve
 is killed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import http.client
 import json

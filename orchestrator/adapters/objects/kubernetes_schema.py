@@ -3,8 +3,6 @@
 `make kubernetes-schema` generates the table.
 """
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from pathlib import Path

@@ -4,8 +4,6 @@ The server listens on loopback, with its own certificate and a token that only t
 the cluster that the snapshot came from: it does not call webhooks or other API servers.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import secrets

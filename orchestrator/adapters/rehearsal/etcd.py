@@ -5,8 +5,6 @@ shell's standard input closes, the shell kills etcd and deletes its files. That 
 exits, even if it is killed.
 """
 
-from __future__ import annotations
-
 import http.client
 import os
 import shlex

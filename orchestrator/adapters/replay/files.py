@@ -1,7 +1,5 @@
 """The private files that a replay or a plan writes. They contain Secrets, so they are created in a temporary spool."""
 
-from __future__ import annotations
-
 import hashlib
 import mmap
 import struct

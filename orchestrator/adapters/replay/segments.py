@@ -1,7 +1,5 @@
 """Find the segments of a WAL in the laptop's directories, and unpack a segment into memory."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

@@ -7,8 +7,6 @@ sha256. The journal is only history, because the state of a run is on the hosts.
 fsync of the journal. A killed process loses no lines, but a power failure may lose the newest lines.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import fcntl

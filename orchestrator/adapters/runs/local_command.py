@@ -4,8 +4,6 @@ The command is independent of this Python process, and Ctrl-C does not reach it.
 pipe, so the command can keep running after this process exits.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Send notifications to a webhook, or through apprise to email, Slack, Teams and other services."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import urllib.error

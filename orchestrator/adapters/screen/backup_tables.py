@@ -1,7 +1,5 @@
 """Print the results of `backup list`, `backup schedule`, `put-back` and `fleet`."""
 
-from __future__ import annotations
-
 from rich.console import Console
 
 from orchestrator.adapters.screen.finding_tables import print_finding_rows

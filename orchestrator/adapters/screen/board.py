@@ -3,8 +3,6 @@
 A plan consists of phases. In each phase the hosts run steps, and then a final check, the barrier, must pass.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Prints the result of `check`: its findings, the state of the cluster and the verdict."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

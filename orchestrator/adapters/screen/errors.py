@@ -1,7 +1,5 @@
 """Prints the error of a failed command."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

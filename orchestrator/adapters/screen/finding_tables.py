@@ -1,7 +1,5 @@
 """Prints the findings of checks: blockers, warnings and information."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rich.console import Console

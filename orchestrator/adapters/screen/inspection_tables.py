@@ -1,7 +1,5 @@
 """Prints the results of `snapshot verify` and `snapshot inspect`."""
 
-from __future__ import annotations
-
 import time
 
 from rich.console import Console

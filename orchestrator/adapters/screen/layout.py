@@ -4,8 +4,6 @@ Any text may contain a key, a name or a host's output. So only these functions s
 newlines and other control characters as visible characters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate, zip_longest
 

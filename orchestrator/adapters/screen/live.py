@@ -1,7 +1,5 @@
 """Shows the progress of a running plan on a terminal. Each host has one line, which is redrawn continuously."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

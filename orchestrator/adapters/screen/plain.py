@@ -1,7 +1,5 @@
 """Prints the progress of a running plan as plain lines that are never redrawn, for logs, pipes and dumb terminals."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Prints a plan on a console. The texts come from `core/report`; this module only lays them out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rich.console import Console

@@ -1,7 +1,5 @@
 """Creates the consoles for a command's output, and chooses the reporter that shows its progress."""
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

@@ -1,7 +1,5 @@
 """Prints the result of a run."""
 
-from __future__ import annotations
-
 from rich.console import Console
 
 from orchestrator.adapters.screen.layout import (

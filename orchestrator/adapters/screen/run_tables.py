@@ -3,8 +3,6 @@
 The texts come from `core/report`; this module only lays them out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Prints the results of the commands that read objects from snapshots and the WAL."""
 
-from __future__ import annotations
-
 from rich.console import Console
 
 from orchestrator.adapters.screen.layout import (

@@ -4,8 +4,6 @@ A terminal breaks a long line in the middle of a word, so we break it first. A w
 If it is wider than the terminal, it stays one line, so that it can still be copied.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from textwrap import wrap

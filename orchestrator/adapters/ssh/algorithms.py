@@ -4,8 +4,6 @@ asyncssh's error does not tell: sshd hangs up right after its offer, and asyncss
 Before 2.25, it does not compare the host key algorithms at all. So the two offers are compared here.
 """
 
-from __future__ import annotations
-
 import asyncssh
 from asyncssh.packet import PacketDecodeError, SSHPacket
 

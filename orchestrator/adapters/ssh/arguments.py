@@ -1,7 +1,5 @@
 """Translates a host's settings into arguments of ``asyncssh.connect``."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any
 

@@ -3,8 +3,6 @@
 templates/host.sh defines shell functions, and templates/act.sh runs an action detached from the connection.
 """
 
-from __future__ import annotations
-
 import math
 import shlex
 from collections.abc import Sequence

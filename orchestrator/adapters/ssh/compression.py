@@ -6,8 +6,6 @@ bytes. A frame may also hold uncompressed data, so the sender can turn compressi
 telling the receiver.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import struct

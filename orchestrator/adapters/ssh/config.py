@@ -3,8 +3,6 @@
 The options come from `ssh -G` (openssh.py) or, if that cannot be used, from the files themselves (config_files.py).
 """
 
-from __future__ import annotations
-
 import getpass
 import hashlib
 import os

@@ -4,8 +4,6 @@ A line that is not understood must not lock the operator out of the hosts, so it
 decides which host is reached, and how.
 """
 
-from __future__ import annotations
-
 import getpass
 import glob
 import logging

@@ -3,8 +3,6 @@
 The connection to a bastion is shared by all hosts behind that bastion.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import math

@@ -1,7 +1,5 @@
 """Reaches hosts through the operator's open `ssh` session on a bastion (ssh_config(5), ControlMaster)."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import math

@@ -1,7 +1,5 @@
 """Streams a file to a host no faster than it arrives. SSH alone would queue 2 MB ahead of every other call."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

@@ -3,8 +3,6 @@
 SSH verifies the host key before any login method, so only a trusted host gets to ask.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

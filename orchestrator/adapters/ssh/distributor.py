@@ -4,10 +4,8 @@ This module finds out how much of the file each host already has, and sends the 
 forwards the file to the next. An interrupted copy leaves a partial file, from which the next try resumes.
 """
 
-from __future__ import annotations
-
 import itertools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.adapters.ssh.compression import BandwidthLimit
@@ -34,7 +32,7 @@ class SshFileDistributor:
     hosts: Mapping[str, Callable[[], RelayHost]]
     relay: Relay
     limit: BandwidthLimit
-    _try_numbers: itertools.count[int] = field(default_factory=itertools.count)
+    _try_numbers: Iterator[int] = field(default_factory=itertools.count)
     _part_paths: dict[str, str] = field(default_factory=dict)
 
     def is_connected(self, host: str) -> bool:

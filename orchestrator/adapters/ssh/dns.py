@@ -1,7 +1,5 @@
 """Resolves a host's name before the login, so that the time of a slow name server is not blamed on the host."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress

@@ -1,7 +1,5 @@
 """The SSH adapter's own error."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.errors import NextStep
 

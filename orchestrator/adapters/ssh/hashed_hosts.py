@@ -3,8 +3,6 @@
 Each line has its own salt, so a new name must be hashed once for every line. Everything else is done only once.
 """
 
-from __future__ import annotations
-
 import binascii
 import hashlib
 import re

@@ -4,8 +4,6 @@ By default sshd lets a client offer only six keys, so the configured keys are of
 asyncssh on its own would offer the agent's keys first, and would not pair them with certificate files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

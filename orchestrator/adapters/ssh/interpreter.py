@@ -7,8 +7,6 @@ line. They end with the shell, so a new connection starts from nothing, and ther
 Each call runs in its own `sh -s`, and therefore sees nothing of other calls.
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import re

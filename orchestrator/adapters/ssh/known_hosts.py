@@ -3,8 +3,6 @@
 The check never relies on asyncssh's defaults, because they disable verification if the list of known hosts is empty.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import shlex
 from collections.abc import Sequence

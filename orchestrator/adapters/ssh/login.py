@@ -1,7 +1,5 @@
 """One try to log in to an sshd, and the reasons why it can fail."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """Limits how many logins run at once. Masters go first, and a dead host soon gives its place to the next."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections import deque

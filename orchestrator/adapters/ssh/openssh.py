@@ -1,7 +1,5 @@
 """Resolves a host's settings with `ssh -G`, so that the ssh_config means the same here as for the operator's `ssh`."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import os

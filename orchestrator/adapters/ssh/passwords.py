@@ -3,8 +3,6 @@
 If the hosts share their accounts, failed attempts on all hosts add up. One wrong password could then lock the account.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable

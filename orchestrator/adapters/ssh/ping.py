@@ -1,7 +1,5 @@
 """The two signs of life of an SSH connection: bytes that arrive, and the reply to a ping."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

@@ -4,8 +4,6 @@ A command that changes a host keeps running there when the connection breaks. Th
 program reattaches to the command; see ``templates/host.sh``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import resource

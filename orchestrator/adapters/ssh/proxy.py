@@ -3,8 +3,6 @@
 asyncssh on its own would run the command without a shell, and would mix its stderr into the SSH stream.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -6,8 +6,6 @@ file has the expected sha256. On the host, the shell functions of `templates/hos
 Within one attempt, an interrupted push is repeated. Each repetition is a *try*.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

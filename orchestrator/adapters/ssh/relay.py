@@ -7,8 +7,6 @@ logs in to its receiver with OpenSSH, using a temporary key that is created on t
 On the hosts, the shell functions of `templates/relay.sh` and `templates/host.sh` do the work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Runs queries, actions and file transfers on one host over SSH. An action survives a broken connection."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

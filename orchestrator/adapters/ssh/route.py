@@ -6,8 +6,6 @@ asyncssh on its own would follow a ProxyJump of the ssh_config, but it would ope
 every host and choose the known_hosts files itself. The whole route, including bastions, is therefore computed here.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path

@@ -4,8 +4,6 @@ A command may connect several times: `init` does, and so does every use of an SF
 variable because a store is opened from its location alone. This module does not load the SSH library.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator

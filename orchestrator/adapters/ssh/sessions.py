@@ -5,8 +5,6 @@ one round trip each. If these are done in advance, a call takes a single round t
 downtime during a restore over a slow network.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -7,8 +7,6 @@ Every time limit counts from delivery, on the host's clock of `UplinkGate`. `ada
 and replaces the connection if the host stops responding.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re

@@ -1,7 +1,5 @@
 """Reads the output of a process on a host. Unlike asyncssh's readers, these functions limit how much they read."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

@@ -6,8 +6,6 @@ Secret keys are read only from files, so they never appear in a process list. No
 key file.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -4,8 +4,6 @@ A host archive holds the files of one host. A backup's secrets archive combines 
 file. Everything happens in memory, so no plaintext reaches the local disk.
 """
 
-from __future__ import annotations
-
 import io
 import posixpath
 import tarfile

@@ -1,7 +1,5 @@
 """Write files on the laptop so that a reader, even after a power failure, never finds half of one."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Iterator

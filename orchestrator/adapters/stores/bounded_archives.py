@@ -3,8 +3,6 @@
 tarfile and zipfile trust the sizes in the headers, and build objects that are ten times larger than the headers.
 """
 
-from __future__ import annotations
-
 import tarfile
 import zipfile
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Compress and encrypt backups, and extract snapshots from compressed, encrypted or archived files."""
 
-from __future__ import annotations
-
 import bz2
 import errno
 import gzip

@@ -4,8 +4,6 @@ A backup first arrives under a temporary name, as a part file (`NAME.part`). Eac
 next to it. Only the owner can read the files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

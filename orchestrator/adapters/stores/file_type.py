@@ -1,7 +1,5 @@
 """Detect the type of a snapshot file from its first bytes rather than from its name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing

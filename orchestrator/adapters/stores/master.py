@@ -3,8 +3,6 @@
 Throughout this module, ``scripts`` maps the name of each shell script in `templates/host/` to its text.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Configure the HTTP client of obstore (a library for object stores), resume its downloads, and describe its errors."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

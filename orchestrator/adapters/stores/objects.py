@@ -4,8 +4,6 @@ obstore takes the credentials, region and endpoint from the environment or from 
 program never supplies them.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import posixpath

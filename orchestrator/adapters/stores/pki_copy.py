@@ -1,7 +1,5 @@
 """Read an operator's own copy of kubeadm's `pki` or of /etc/kubernetes, a tar or a directory, into memory."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

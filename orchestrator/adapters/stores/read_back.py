@@ -3,8 +3,6 @@
 The stores' own checksums are not used, because SFTP has none and each object store computes them differently.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import AsyncIterator
 

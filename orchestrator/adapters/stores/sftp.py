@@ -4,8 +4,6 @@ The operator's ssh_config determines the route to that host. Its host key is che
 the inventory.
 """
 
-from __future__ import annotations
-
 import contextlib
 import posixpath
 import stat

@@ -1,7 +1,5 @@
 """Describe what a file contains instead of a readable snapshot, and which command makes it readable."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass, field, replace

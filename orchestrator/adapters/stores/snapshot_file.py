@@ -1,7 +1,5 @@
 """Read a local snapshot file. The file is memory-mapped rather than loaded into memory."""
 
-from __future__ import annotations
-
 import mmap
 import threading
 from collections.abc import Callable

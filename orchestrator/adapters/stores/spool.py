@@ -3,8 +3,6 @@
 A download is written to a part file (`NAME.part`). A temporary spool is deleted when the command exits.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

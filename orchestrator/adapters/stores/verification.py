@@ -1,7 +1,5 @@
 """Verify every page of a local snapshot file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

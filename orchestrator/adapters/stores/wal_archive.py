@@ -1,7 +1,5 @@
 """List the WAL archive in a backup directory, on a master or on the laptop."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Run the jobs of a new schedule once, as their timers would."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """The `backup list` command."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import foresee_refusal, list_backups_at, survey_at, wal_coverages_at
 from orchestrator.core.backups.locations import HostLocation, parse_location

@@ -1,7 +1,5 @@
 """The `backup schedule` command, which installs backup timers on the masters."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace

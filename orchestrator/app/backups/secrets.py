@@ -3,8 +3,6 @@
 The archive is encrypted in the laptop's memory, so its plaintext never reaches the disk.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

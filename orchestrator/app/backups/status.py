@@ -1,7 +1,5 @@
 """The `backup status` command. It lists the backups and queries the masters, but reads no snapshot."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import dataclass, replace

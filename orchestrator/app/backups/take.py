@@ -4,8 +4,6 @@ The snapshot is verified on its host and again on the laptop. There it waits in 
 for temporary files, until it is stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

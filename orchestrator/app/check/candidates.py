@@ -1,7 +1,5 @@
 """Download the candidates for a restore, one at a time, and read what each holds."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

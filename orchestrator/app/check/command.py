@@ -1,7 +1,5 @@
 """The `check` command: run the preflight checks, look for the cause of an outage, and diagnose the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path

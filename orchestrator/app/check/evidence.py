@@ -1,7 +1,5 @@
 """Gather the evidence for a cluster in which something is broken. This changes nothing on the hosts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

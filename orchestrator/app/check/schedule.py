@@ -1,7 +1,5 @@
 """What `check` says about masters that have lost their backup schedule."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.app.session.cluster import Cluster

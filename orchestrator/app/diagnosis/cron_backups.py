@@ -1,7 +1,5 @@
 """Find and read the snapshots that cron jobs and other tools have left on the masters, or in `./backups`."""
 
-from __future__ import annotations
-
 import os
 import posixpath
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Gather the observations for a diagnosis. This does not change anything on the hosts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read the database and the WAL of an unhealthy member, to see whether they are damaged."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Detect a split brain, for the commands that must not choose between its sides."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.core.hosts.membership import Groups, Membership

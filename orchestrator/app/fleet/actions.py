@@ -3,8 +3,6 @@
 The task and the result are JSON, so that any process or machine can run the task.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

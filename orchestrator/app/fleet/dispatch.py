@@ -1,7 +1,5 @@
 """The `fleet` command: run one action on many clusters, in several processes or on several machines."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shlex

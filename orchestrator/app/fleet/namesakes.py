@@ -1,7 +1,5 @@
 """Find the clusters whose backups cannot be told apart, because they have one name and one location."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """What all actions of the `fleet` command share: the task, its outcome, and the search for the newest backup."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The subprocess that runs fleet tasks on a Dask worker: `python -m orchestrator.app.fleet.worker`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

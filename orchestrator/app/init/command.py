@@ -1,7 +1,5 @@
 """The `init` command: write an inventory from a master, an Ansible inventory, a kubeconfig or Terraform output."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The `init` command: discover a cluster through one of its masters, and draft its inventory."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Make the hosts that `init` has discovered reachable in the same way as the master that the operator named."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The parts of an empty machine's `join` that need the masters' settings, which are not in the plan."""
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 

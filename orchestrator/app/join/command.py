@@ -1,7 +1,5 @@
 """The `join` command: add the etcd member of a new or failed master to the running cluster."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Plan the `join` of an empty machine, which kubeadm sets up."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
 

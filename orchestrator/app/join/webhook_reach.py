@@ -1,7 +1,5 @@
 """Check which webhooks the new masters can already reach. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

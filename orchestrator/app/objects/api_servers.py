@@ -1,7 +1,5 @@
 """Find a working API server on one of the inventory's hosts, and send requests to it over SSH."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The `snapshot ls` and `snapshot get` commands."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

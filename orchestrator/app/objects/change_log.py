@@ -1,7 +1,5 @@
 """The writes that `changes` and `recover --undo` read, and the values from before them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

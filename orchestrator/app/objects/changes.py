@@ -1,7 +1,5 @@
 """What was done to a cluster: the `changes` command."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from orchestrator.adapters.config.yaml_writer import write_yaml

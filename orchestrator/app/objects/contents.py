@@ -1,7 +1,5 @@
 """List the live objects that would be deleted with a namespace or a CRD."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from urllib.parse import quote
 

@@ -1,7 +1,5 @@
 """The `snapshot diff` command: find the objects that differ between two snapshots, and the fields that changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Fetch the backups that may have the values from before certain writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from pathlib import Path

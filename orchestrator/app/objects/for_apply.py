@@ -1,7 +1,5 @@
 """Leave out of `snapshot get --for-apply` what is unsafe to apply. A pipe into `kubectl` ignores the exit code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The `snapshot` commands that treat the file as a whole: `verify`, `inspect` and `replay`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

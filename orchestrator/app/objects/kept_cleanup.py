@@ -1,7 +1,5 @@
 """After each `recover`, note what its kept snapshot is still needed for, and delete the file if that is nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.app.objects.loading import LoadedObjects

@@ -3,8 +3,6 @@
 A record beside each kept file lists what it is still needed for. A file without a readable record is never deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from functools import cached_property

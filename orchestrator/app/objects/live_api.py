@@ -1,7 +1,5 @@
 """Operations on a live API server that need more than one request."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

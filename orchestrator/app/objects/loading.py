@@ -1,7 +1,5 @@
 """Get the objects that `recover` writes: from a backup, from the members' history, or from before an action."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial

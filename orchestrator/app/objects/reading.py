@@ -1,7 +1,5 @@
 """Read a snapshot's Kubernetes objects without etcd or a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -3,8 +3,6 @@
 Unlike a restore, a recovery does not stop anything.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 An item is one object together with the action that is planned for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Examine what blocks a planned recovery, and find the manual steps that unblock it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

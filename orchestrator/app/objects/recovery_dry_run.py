@@ -1,7 +1,5 @@
 """Test the writes of a recovery with server-side dry runs, and amend those that the API server rejects."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 

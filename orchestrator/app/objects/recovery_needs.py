@@ -1,7 +1,5 @@
 """Compare a planned recovery with what its workloads need in order to run as they did."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from urllib.parse import quote

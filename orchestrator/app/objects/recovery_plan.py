@@ -4,8 +4,6 @@ The plan has one item for each object, which holds the object and the action to 
 cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """After a recovery, wait until the PVCs are Bound, and find the manual steps for displaced PVCs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import groupby

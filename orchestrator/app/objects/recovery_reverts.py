@@ -1,7 +1,5 @@
 """Run an undo's merges. A schema is several megabytes, so it is fetched only if a merge without it conflicts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.app.objects.live_api import LiveApi

@@ -1,7 +1,5 @@
 """Select and decode the objects that the `recover` command needs from a snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any

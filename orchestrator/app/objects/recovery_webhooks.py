@@ -1,7 +1,5 @@
 """Find the admission webhooks that have rejected a recovery's writes because they are down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from orchestrator.app.objects.live_api import LiveApi

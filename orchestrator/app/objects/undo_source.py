@@ -1,7 +1,5 @@
 """The objects for `recover --undo`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Find the set-aside WALs that the cluster's data continues. `core.replay.ancestors` explains them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.app.replay.wal import WalAccess

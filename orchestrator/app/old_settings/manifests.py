@@ -1,7 +1,5 @@
 """Fetch the manifests from when a snapshot was taken, to plan `--with-settings` and again to copy them to the hosts."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Both examine the hosts as if the other manifests were already in place. So every
 the encryption keys, evaluates what the run will start, and not what it will stop.
 """
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Send each host its files from a secrets archive. `resume` derives them again, because no plan has secrets."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field

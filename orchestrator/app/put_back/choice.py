@@ -1,7 +1,5 @@
 """Gather what `core.plans.put_back_files` needs in order to choose each master's files."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path

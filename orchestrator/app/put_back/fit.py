@@ -1,7 +1,5 @@
 """Check that the masters can start on their data, and read it, once some of their files are replaced."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Awaitable, Callable, Collection, Mapping

@@ -1,7 +1,5 @@
 """Compare an archive's files with those on the hosts, for `put-back` and for `restore --with-secrets`."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Open the archive that `put-back --from` means, and find an earlier one if that has the mistake already."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

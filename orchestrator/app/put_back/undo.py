@@ -1,7 +1,5 @@
 """Plan the rollback of a `put-back`, and its `finish`. A rollback changes only the masters that were written."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The units that must be stopped before a master's files change, and started afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 

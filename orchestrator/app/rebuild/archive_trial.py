@@ -1,7 +1,5 @@
 """Run the rebuild checks that do not need a new machine, for `rehearse`. The live masters do not affect them."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

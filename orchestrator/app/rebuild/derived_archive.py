@@ -1,7 +1,5 @@
 """Stand in for a secrets archive with the operator's own copy of `pki`, and with what the snapshot records."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 from contextlib import aclosing, suppress

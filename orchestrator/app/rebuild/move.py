@@ -1,7 +1,5 @@
 """Prepare `--with-secrets` for kubeadm's masters, whose machines may be new. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -1,7 +1,5 @@
 """Prepare `--with-secrets`: choose the hosts and their files, and check those files. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """`--with-secrets` as a variant of the restore, which is planned from the facts that the hosts will have."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What a rebuild adds to its run: the hosts' files, and a verification that every static pod runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Read the objects in a snapshot on which a rebuild depends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any

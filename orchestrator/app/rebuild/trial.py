@@ -1,7 +1,5 @@
 """Find out whether `restore --with-secrets` would be refused, before `check` advises it."""
 
-from __future__ import annotations
-
 from orchestrator.app.rebuild.request import RebuildRequest
 from orchestrator.app.session.checking import resolve_strategy
 from orchestrator.app.session.local_snapshot import ReadableSnapshot

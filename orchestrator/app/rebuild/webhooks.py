@@ -1,7 +1,5 @@
 """Find the snapshot's webhooks that would block a rebuilt master, and plan how to bypass them. Changes nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace

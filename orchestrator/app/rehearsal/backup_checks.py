@@ -1,7 +1,5 @@
 """Check a backup as `plan` would, so that a rehearsal does not pass what a restore refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 The operator specifies the binaries as paths or as container images.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

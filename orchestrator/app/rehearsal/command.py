@@ -1,7 +1,5 @@
 """The `rehearse` command, on the laptop or on a host."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Optionally, a temporary API server lists every object, which shows that the objects can be decrypted and decoded.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

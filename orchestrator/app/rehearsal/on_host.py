@@ -7,8 +7,6 @@ After the upload, a rehearsal does not depend on this process: the host stops it
 uploaded files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Infer the writes of a WAL without a base snapshot, and list them for the `changes` command."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import sys

@@ -1,7 +1,5 @@
 """Compare a finished replay with the hashes that the real members have computed."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import pairwise
 

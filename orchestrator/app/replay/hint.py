@@ -4,8 +4,6 @@ Usually the listing of the WALs settles that, at no cost. If a restore may lie b
 entries can tell, so a trial replay is run.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 

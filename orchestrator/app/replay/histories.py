@@ -1,7 +1,5 @@
 """Look for a point in the histories of the WAL, without a backup. `core.replay.histories` explains histories."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Resolve the kind in `before:KIND/NAME`, which may be a short name that only a CRD defines."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

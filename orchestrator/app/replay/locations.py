@@ -1,7 +1,5 @@
 """Where a master may have WAL files."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.model.script_header import ScriptValues

@@ -1,7 +1,5 @@
 """Let a real etcd replay the same entries, on the laptop or on a master, and return the HashKV that it reaches."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import mmap

@@ -1,7 +1,5 @@
 """Read only the recent writes of a WAL. `core.changes.window` explains how."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The options of a replay."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find a backup from which the WAL leads to the point of `--at`, and replay it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

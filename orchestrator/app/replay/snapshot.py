@@ -1,7 +1,5 @@
 """Build a snapshot of any moment by replaying the WAL onto an older snapshot, which is called the base."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator

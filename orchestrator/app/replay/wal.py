@@ -3,8 +3,6 @@
 A segment crosses the network compressed, and is held only in memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Mapping, Sequence

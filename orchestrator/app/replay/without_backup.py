@@ -1,7 +1,5 @@
 """Get the objects of an earlier moment from the running cluster itself: from a fresh snapshot, and from the WAL."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """What the operator could do instead of a restore. The plan's steps and checks do not depend on it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Read the cluster's current state, to forecast the effects on its applications. This is read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Check the snapshot and every host for a restore, and refuse what a check blocks. This changes nothing."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The commands `plan` and `restore`, each from its request to its result."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

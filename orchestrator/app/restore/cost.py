@@ -3,8 +3,6 @@
 This changes nothing on the hosts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 

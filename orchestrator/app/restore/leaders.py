@@ -1,7 +1,5 @@
 """Add the applications' leaders to a restore's forecast. Unlike the rest of the forecast, this is never skipped."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

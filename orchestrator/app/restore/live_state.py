@@ -1,7 +1,5 @@
 """Read the live objects for a forecast: from a member that responds, or else from a master's disk."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict

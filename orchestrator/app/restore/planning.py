@@ -1,7 +1,5 @@
 """Build the plan of a restore, without changing anything."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

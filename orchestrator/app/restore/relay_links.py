@@ -1,7 +1,5 @@
 """Find out, before planning, how the masters can send files to each other. This changes nothing on the hosts."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 

@@ -4,8 +4,6 @@ A plain restore replaces only etcd's data. `app.rebuild` and `app.old_settings` 
 subclass both classes for that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace

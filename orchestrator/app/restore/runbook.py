@@ -1,7 +1,5 @@
 """Save a plan as a page of commands to run manually, with the files that those commands send."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.adapters.stores.atomic_file import move_into_place

@@ -1,7 +1,5 @@
 """Save a plan to a file, and read it back."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.adapters.config.text_file import as_plain_utf8

@@ -1,7 +1,5 @@
 """Get the snapshot of a restore: the one that the operator specifies, or one that is salvaged from the masters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Wait for the applications after a restore or a rollback. The run is complete by then."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress

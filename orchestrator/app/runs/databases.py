@@ -1,7 +1,5 @@
 """Read the status that database operators and Patroni report after a run, and reset a delayed failover."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import partial
 from urllib.parse import quote

@@ -1,7 +1,5 @@
 """Look after the moved disks during an attempt. Nothing here halts the run: the result reports what remains."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 

@@ -4,8 +4,6 @@ The evidence supplements the restore's own verification that every member has th
 Collecting it changes nothing on the hosts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ A run needs several attempts if it is interrupted and resumed. Each attempt logs
 the laptop. It also sends heartbeats to the masters, so that other laptops do not take the run over.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

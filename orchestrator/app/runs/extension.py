@@ -1,7 +1,5 @@
 """How a feature takes part in a run, so that the code that executes plans need not know the feature."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path

@@ -3,8 +3,6 @@
 This changes nothing on the hosts. If the masters have different plans, `core/plans/reconcile.py` decides which counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections import Counter

@@ -1,7 +1,5 @@
 """Correct the records of disks that moved after the plan: see `core.applications.later_moves`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values

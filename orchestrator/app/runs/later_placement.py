@@ -1,7 +1,5 @@
 """Keep the Nodes that joined and the pods that moved after the plan: see `core.applications.later_placement`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple

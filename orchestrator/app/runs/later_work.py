@@ -1,7 +1,5 @@
 """Keep the PVs and the Jobs' work that the copy lacks: see `core.applications.later_work`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping
 

@@ -1,7 +1,5 @@
 """Write to the restored etcd before the controllers start."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from orchestrator.adapters.push_source import BytesSource

@@ -1,7 +1,5 @@
 """Gather the evidence about the applications' leaders, and check it again during a run. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from asyncio import CancelledError, gather
 from collections.abc import Callable, Collection, Sequence

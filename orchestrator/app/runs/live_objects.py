@@ -1,7 +1,5 @@
 """Read the objects from the database of a member that does not respond. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """Suggest what the scheduled backups need after a run: a first backup, or their schedule on new masters."""
 
-from __future__ import annotations
-
 import asyncio
 
 from orchestrator.app.session.cluster import Cluster

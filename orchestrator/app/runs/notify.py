@@ -1,7 +1,5 @@
 """Notify the operator when a run ends or stops, by running a configured command and by sending to URLs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Find the components that runs have stopped and not restarted, so that every command can report them on exit."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

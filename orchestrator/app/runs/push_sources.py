@@ -4,8 +4,6 @@ The file may be on the laptop, on a master, or at the snapshot's original locati
 because it may be executed on another laptop than the one that made the plan.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path

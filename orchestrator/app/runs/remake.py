@@ -1,7 +1,5 @@
 """Recreate a plan's snapshot from its original location, for `apply`, or for `resume` on another laptop."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Write the report of a run or a rehearsal as JSON, HTML and Markdown, next to the run's journal."""
 
-from __future__ import annotations
-
 import os
 import sys
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Read lists from the API servers of a restored cluster, and send them single requests."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import urlencode

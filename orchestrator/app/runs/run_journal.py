@@ -1,7 +1,5 @@
 """The journal of one attempt. A full disk halts a run only while that leaves nothing down."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ Checks that do not depend on workers run before the rolling restart. The Nodes a
 need a lease renewal from every kubelet, are checked after it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

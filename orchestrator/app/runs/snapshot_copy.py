@@ -1,7 +1,5 @@
 """Write the copy of a snapshot with a plan's writes and revision bump: to plan, and again to `apply` or `resume`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Read what the data on the masters' disks requires of etcd and the API servers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace

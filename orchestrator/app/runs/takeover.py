@@ -3,8 +3,6 @@
 A takeover is allowed once the run's process has exited, or the heartbeat in its locks is stale.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Find out what the operator has mended since a run. What cannot be read counts as still waiting."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Find the admission webhooks that block writes after a restore. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

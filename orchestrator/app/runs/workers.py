@@ -1,7 +1,5 @@
 """Connect to the workers of a run, and replan their restart from what they report."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Why a salvage failed, and which command comes next."""
 
-from __future__ import annotations
-
 from orchestrator.app.diagnosis.gather import find_backups
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.salvage.search import Salvaged, Search

@@ -1,7 +1,5 @@
 """Fetch the bases of a salvage, and pass each to the search."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from contextlib import suppress

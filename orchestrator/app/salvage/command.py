@@ -4,8 +4,6 @@
 `search` checks it against the WALs and rolls it forward, and `core.replay.salvage_choice` chooses.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.adapters.stores.directory import BackupDirectory

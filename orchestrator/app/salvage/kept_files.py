@@ -1,7 +1,5 @@
 """The snapshots that `--salvage` keeps on the laptop. They have every Secret, so `finish` deletes them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.adapters.stores.directory import BackupDirectory, list_local_backups

@@ -1,7 +1,5 @@
 """The options of `salvage`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

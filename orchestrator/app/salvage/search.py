@@ -1,7 +1,5 @@
 """Check each base of a salvage against the WALs, roll it forward, and collect the states that result."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Salvage the data that a run has set aside. That data is only read."""
 
-from __future__ import annotations
-
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.salvage.bases import Bases
 from orchestrator.app.salvage.request import SalvageRequest

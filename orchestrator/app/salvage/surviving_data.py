@@ -1,7 +1,5 @@
 """List the databases and WALs that are left on the masters."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections.abc import Mapping

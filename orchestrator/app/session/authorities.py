@@ -1,7 +1,5 @@
 """Compare the CA in a snapshot or in the live data with the masters' certificates."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The checks change nothing on the hosts. Each produces findings, and a finding th
 operator overrides its check by name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The cluster that a command works on, and the setup of its connections and adapters."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

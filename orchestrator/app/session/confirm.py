@@ -1,7 +1,5 @@
 """Confirmations that the operator must give before anything changes. Each raises NotConfirmedError."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Download a database that a script prints."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Get the keys for objects that are encrypted at rest, from a file or from the masters."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

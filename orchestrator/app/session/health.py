@@ -1,7 +1,5 @@
 """Additional health checks that `check` runs on a cluster that has a quorum. They change nothing on the hosts."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Query the hosts for their pods. This changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 

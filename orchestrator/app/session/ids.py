@@ -1,7 +1,5 @@
 """The identifiers of runs, attempts and the laptop, and the directories in which the laptop stores runs."""
 
-from __future__ import annotations
-
 import getpass
 import re
 import secrets

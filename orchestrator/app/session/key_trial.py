@@ -1,7 +1,5 @@
 """Try encryption keys on every live value of some data. Keys and plaintext stay in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Measure the laptop's link to a host."""
 
-from __future__ import annotations
-
 import math
 import secrets
 

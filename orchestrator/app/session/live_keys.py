@@ -1,7 +1,5 @@
 """Read keys or values from a running etcd member, page by page. This changes nothing on the hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from orchestrator.app.session.cluster import Cluster

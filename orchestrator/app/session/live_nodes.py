@@ -1,7 +1,5 @@
 """Read the Kubernetes Nodes from a running etcd member, page by page. This changes nothing on the hosts."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.discovery import (
     MAX_NODES,

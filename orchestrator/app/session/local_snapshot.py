@@ -1,7 +1,5 @@
 """A snapshot that is readable on the laptop."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Try the keys of the hosts' own encryption configurations on some data. The keys stay in memory."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 

@@ -1,7 +1,5 @@
 """Download the snapshots from which `core.verification.snapshot_hashes` computes the hashes of old etcd members."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, replace

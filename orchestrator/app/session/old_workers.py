@@ -1,7 +1,5 @@
 """An old inventory lacks Nodes, and lists workers that have left, were reset, or are other machines now."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress

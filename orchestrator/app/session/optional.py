@@ -1,7 +1,5 @@
 """Run work that only informs the operator. It reads broken hosts, and must not make the command fail."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import signal

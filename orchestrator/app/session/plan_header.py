@@ -1,7 +1,5 @@
 """Assemble a plan from its phases and the fields that all plans share: time, inventory, host facts and scripts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TypedDict, Unpack
 

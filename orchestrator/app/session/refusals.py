@@ -1,7 +1,5 @@
 """The preconditions that commands check before they change anything."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 
 from orchestrator.core.checks import blockers

@@ -1,7 +1,5 @@
 """Read the cluster's CA from a snapshot."""
 
-from __future__ import annotations
-
 import hashlib
 from contextlib import suppress
 

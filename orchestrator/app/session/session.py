@@ -1,7 +1,5 @@
 """What one command holds while it runs: its progress display, its connections and its temporary files."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field

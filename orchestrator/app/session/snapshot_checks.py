@@ -1,7 +1,5 @@
 """The checks that need a snapshot's objects, and not only its facts. `plan`, `check` and `rehearse` share them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from orchestrator.app.session.cluster import Cluster

@@ -1,7 +1,5 @@
 """Read all that the checks and the plan need from a snapshot, in one pass."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

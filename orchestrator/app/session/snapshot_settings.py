@@ -1,7 +1,5 @@
 """Collect the control plane's settings during the one pass over a snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace

@@ -3,8 +3,6 @@
 A compromised host could ask for a password just to learn it, so the operator decides which host gets which password.
 """
 
-from __future__ import annotations
-
 import getpass
 import os
 import sys

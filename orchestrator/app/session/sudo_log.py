@@ -1,7 +1,5 @@
 """Warn before secrets pass through a sudo that logs them."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.checks.sudo_log import check_sudo_log
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs

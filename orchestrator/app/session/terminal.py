@@ -1,7 +1,5 @@
 """Prompt the operator on the terminal, and handle the signals that interrupt a command."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

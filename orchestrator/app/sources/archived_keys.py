@@ -1,7 +1,5 @@
 """Find out whether a backup's secrets archive still has the encryption keys that the masters have lost."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.adapters.objects.at_rest import parse_keys

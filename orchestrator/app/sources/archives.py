@@ -1,7 +1,5 @@
 """Find secrets archives and read them into the laptop's memory, without ever writing them to disk."""
 
-from __future__ import annotations
-
 import io
 import posixpath
 import re

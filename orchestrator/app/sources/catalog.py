@@ -1,7 +1,5 @@
 """List the backups in a location, and choose the newest one for `--snapshot DIRECTORY` or `--snapshot latest`."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 import re

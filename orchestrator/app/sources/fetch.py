@@ -1,7 +1,5 @@
 """Download a stored snapshot to the laptop, verify its checksum, and decrypt and decompress it."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import posixpath

@@ -1,7 +1,5 @@
 """Read snapshots that other tools have stored. Only their content reliably gives their date and their cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence

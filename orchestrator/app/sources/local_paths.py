@@ -1,7 +1,5 @@
 """Find out what a path on the laptop means when it is given as a snapshot."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Resolve a snapshot argument, which may be a directory or `latest`, to one file."""
 
-from __future__ import annotations
-
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.core.backups.catalog import BackupPicker, newest_good_backup

@@ -1,7 +1,5 @@
 """Choose the adapter for a location. SFTP and object stores are loaded on demand: their libraries are large."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path

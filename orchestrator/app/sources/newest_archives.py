@@ -1,7 +1,5 @@
 """Choose secrets archives for live data, which needs the newest files rather than those of a snapshot's time."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field

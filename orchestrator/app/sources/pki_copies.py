@@ -1,7 +1,5 @@
 """Find the operator's own copies of `pki` near a snapshot that has no secrets archive."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

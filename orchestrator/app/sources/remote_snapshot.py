@@ -4,8 +4,6 @@ Each snapshot gets its own run id, and so its own directory on the master, with 
 the snapshot is downloaded into a spool, which is a private directory for temporary files.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

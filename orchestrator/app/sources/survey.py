@@ -1,7 +1,5 @@
 """Search a directory and its subdirectories for backups, and record what is skipped. Retention never uses this."""
 
-from __future__ import annotations
-
 import asyncio
 import posixpath
 from collections import deque

@@ -1,7 +1,5 @@
 """Forecast what a rollback does to the applications. This changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The `apply` command, which runs a saved plan unless the cluster has changed since it was made."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

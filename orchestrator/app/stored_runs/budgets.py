@@ -1,7 +1,5 @@
 """Read the PodDisruptionBudgets and their pods before a restart of the workers. This changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ raises the revision, so that nothing must restart. The plain rollback, which onl
 It remains the way back if anything here fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

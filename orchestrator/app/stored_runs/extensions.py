@@ -1,7 +1,5 @@
 """Find the feature that created a stored plan."""
 
-from __future__ import annotations
-
 from orchestrator.app.join.carried_settings import NewMasterRun
 from orchestrator.app.old_settings.manifests import OldSettingsRun
 from orchestrator.app.put_back.bundles import BundleRun

@@ -3,8 +3,6 @@
 This changes nothing on the hosts.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Load a run's plan from its hosts, and refuse one that must not be continued."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The `restart-workers` command, which resumes a run that still has workers to restart, or else plans a new run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

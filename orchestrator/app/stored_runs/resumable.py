@@ -4,8 +4,6 @@ A run cannot be resumed if it was undone, or if too few masters are left. It als
 its markers, which are the files that record the start and the result of each step.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from orchestrator import __version__

@@ -1,7 +1,5 @@
 """The `resume` command, which continues a run from the state on its hosts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 

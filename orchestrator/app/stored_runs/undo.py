@@ -4,8 +4,6 @@ Each of the four is called an undo here. An undo is itself a run, and its plan i
 fences its target run, which means that the hosts start no further step of that run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -3,8 +3,6 @@
 Until kubelet reports, the restored data sends that pod's requests to its old address, which another pod may have.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import chain

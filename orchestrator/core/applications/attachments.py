@@ -7,8 +7,6 @@ that no pod needs, unless the Node's `volumesInUse` lists it. So a VolumeAttachm
 Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActualStateOfWorld, and the reconciler).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cache, cached_property, partial
 from hashlib import sha256

@@ -3,8 +3,6 @@
 So the masters keep them beside the plan. None is encrypted at rest, so their disks hold them already.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Sequence
 

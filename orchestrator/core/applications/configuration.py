@@ -3,8 +3,6 @@
 Only names leave this module: neither the data, nor its keys or a hash of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from functools import cache, partial
 from typing import NamedTuple

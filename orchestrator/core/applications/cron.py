@@ -1,7 +1,5 @@
 """When a CronJob is due. Kubernetes reads its schedule with `ParseStandard` of robfig/cron v3."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError

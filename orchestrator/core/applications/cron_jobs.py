@@ -3,8 +3,6 @@
 Source: kubernetes/kubernetes pkg/controller/cronjob/utils.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

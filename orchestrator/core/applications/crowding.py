@@ -10,8 +10,6 @@ nothing would repair that. So instead of imitating the scheduler, give up moved 
 A Node must also have room for all its pods.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property

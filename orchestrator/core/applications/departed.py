@@ -1,7 +1,5 @@
 """The inventory's workers that have left the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """What happens to the things on which applications depend: namespaces, webhooks and the network plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm

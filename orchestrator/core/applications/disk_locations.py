@@ -4,8 +4,6 @@ A mount is a fact. Live objects speak for the hosts that cannot be queried. kube
 rebooted, but they may be left over from a disk that was detached by force.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ that call, as Ceph's does, the attacher neither adds the finalizer nor removes i
 Source: kubernetes-csi/external-attacher pkg/controller (csi_handler.go and trivial_handler.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.kubernetes.attachments import ATTACHMENT, LONGHORN, has_attacher_finalizer, is_renewed_uid

@@ -4,8 +4,6 @@ Such objects describe the pods of that restore's snapshot. The hosts run other p
 which may never happen without a revision bump, or on a worker that cannot reach the API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """No object may stop the planning, so an error costs only its own object, and becomes a `cannot protect` line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

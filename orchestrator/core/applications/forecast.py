@@ -1,7 +1,5 @@
 """Compare a snapshot with the live cluster, and predict what a restore does to the applications."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

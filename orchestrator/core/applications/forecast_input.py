@@ -1,7 +1,5 @@
 """The input of a forecast, and the harmful effects that it finds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

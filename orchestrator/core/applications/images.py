@@ -3,8 +3,6 @@
 A runtime may report an image by any of its tags, or by its digest. So the names in the objects take precedence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.applications.forecast_input import ForecastInput

@@ -1,7 +1,5 @@
 """What the hosts show of Jobs. kubelet keeps the logs of a finished pod until that pod's object is deleted."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 

@@ -20,8 +20,6 @@ A run of a CronJob that writes Secrets is repeated instead: see `secret_writers`
 Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from bisect import bisect_right

@@ -3,8 +3,6 @@
 A pod stays only if all of that is known. Otherwise the snapshot's pod is restored, and `parking` keeps the two apart.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import cache, partial
 

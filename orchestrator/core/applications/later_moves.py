@@ -4,8 +4,6 @@ Each master records the VolumeAttachments just before its member stops (`templat
 live objects of a second forecast, whose writes are made before the controller-manager starts.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 

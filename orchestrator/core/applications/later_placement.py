@@ -1,7 +1,5 @@
 """Nodes that join and pods that move after the plan. The run writes them to etcd before the controllers start."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Each master records them just before its member stops (`templates/host/down/repl
 a second forecast, whose writes are made before the controllers start.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.applications.cron_jobs import cron_job_harms

@@ -1,7 +1,5 @@
 """Nodes that have joined, left or changed since the snapshot, and those that the inventory omits."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 

@@ -1,7 +1,5 @@
 """The general warning about operators that replicate data, and that `core.leaders` does not know."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -11,8 +11,6 @@ a replaced pod cannot be parked, the run stops its replacement during the outage
 Where the hosts and the live objects disagree about a pod, the hosts are right (see `earlier_restore`).
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections import defaultdict

@@ -4,8 +4,6 @@ kubelet registers its Node only when it starts, so a newer Node must stay. A Nod
 it may have been deleted by mistake. Without a status it has no capacity, until a running kubelet reports.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator
 from dataclasses import replace

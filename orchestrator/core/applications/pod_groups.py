@@ -1,7 +1,5 @@
 """Group the pods of the snapshot and of the hosts by the workload to which they belong."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field

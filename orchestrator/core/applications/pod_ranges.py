@@ -1,7 +1,5 @@
 """Which of its pod CIDRs a Node's pods use. A network plugin keeps the old one until its host is reset or rebooted."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from ipaddress import ip_address, ip_network

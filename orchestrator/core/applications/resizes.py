@@ -1,7 +1,5 @@
 """A pod keeps its UID when it is resized in place. After a restore, kubelet applies the snapshot's resources."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm

@@ -1,7 +1,5 @@
 """Record how a run restores Jobs, CronJobs and PVs. Its late writes and its rollback compare with that."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.applications.cron_jobs import last_run_s

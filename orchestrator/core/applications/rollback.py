@@ -1,7 +1,5 @@
 """Whether a rollback needs an edited copy of the old data, and what it risks without one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

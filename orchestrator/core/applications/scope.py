@@ -8,8 +8,6 @@ pods that have only moved                     in a saved plan, which cannot repe
                                               and in a runbook, where nothing sees to a pod that moves again
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, Flag, auto
 

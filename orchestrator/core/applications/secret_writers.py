@@ -5,8 +5,6 @@ A role counts only if it names Secrets. One for all resources, such as `cluster-
 Source: kubernetes/kubernetes pkg/registry/rbac/validation/rule.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What a restore does to Services. The restored EndpointSlices list the addresses of pods that are gone as ready."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """Which pod of the snapshot a newer pod of a ReplicaSet or a DaemonSet replaces. Their names do not tell."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Source: kubernetes/kubernetes pkg/controller/volume/persistentvolume/pv_controll
 or has another UID, is reclaimed. A reference without a UID reserves the PV for a PVC of that name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Find the pods of admission webhooks that could not be recreated, because a webhook that is down would refuse them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from orchestrator.core.applications.services import ready_endpoints

@@ -1,7 +1,5 @@
 """What happens to the workloads that are meant to keep running."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """The values in the copy of a snapshot. Within a release, the same writes and objects give the same bytes."""
 
-from __future__ import annotations
-
 import json
 from collections import ChainMap
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ stores its own, `CLUSTER-TIME.HOST.secrets.tar.age`, some minutes after its file
 moment are in the last archive before that moment, or in the first one after it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The state of the job that archives a master's WAL, and the periods that its backups can recover."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ its snapshot file has the recorded size.
 This module also chooses the members from which a new backup is taken, and checks a backup against its metadata.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Iterable, Sequence

@@ -1,7 +1,5 @@
 """The schedule of a whole cluster, from what its hosts report: its settings, and the hosts that have lost it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 

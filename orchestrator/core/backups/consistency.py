@@ -1,7 +1,5 @@
 """Compare the contents of snapshots that were taken from all masters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

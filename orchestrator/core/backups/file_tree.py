@@ -1,7 +1,5 @@
 """A view of one host's archived files that resolves paths as the host would."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """The jobs that `backup schedule` runs once, so that a new schedule is tested and has its first backup."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.backups.archiver import evaluate_archive

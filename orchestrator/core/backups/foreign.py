@@ -1,7 +1,5 @@
 """The results of a search for backups. Snapshots from other tools can have any name, and lack metadata."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Compare an archive of the masters' configuration, certificates and keys with the current files on the masters."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

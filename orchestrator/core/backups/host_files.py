@@ -1,7 +1,5 @@
 """The archive of the masters' configuration, certificates and keys: its entries, its metadata, and its validation."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The output of `snapshot inspect` and `snapshot verify`, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Read a schedule's settings back from its files on a master, and turn them into the command that installs it."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Parse the location of a snapshot: a path on this laptop, on a master, on an SFTP server or in an object store."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from dataclasses import dataclass, replace

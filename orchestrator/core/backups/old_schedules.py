@@ -1,7 +1,5 @@
 """The migration of schedules in formats 1 to 5, whose units and scripts are the only record of their settings."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

@@ -3,8 +3,6 @@
 The patterns are those of a shell's `case`, in which `*` also matches a slash. The scripts that save files get them too.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable
 from fnmatch import fnmatchcase

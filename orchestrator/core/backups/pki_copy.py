@@ -1,7 +1,5 @@
 """An operator's own copy of one master's `pki`, or of its /etc/kubernetes."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable

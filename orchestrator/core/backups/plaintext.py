@@ -1,7 +1,5 @@
 """Whether a backup may leave the laptop unencrypted."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 

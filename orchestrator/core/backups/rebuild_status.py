@@ -1,7 +1,5 @@
 """Whether the uploaded copy of the scheduled backups could rebuild the masters, as far as the hosts can tell."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.backups.schedule_status import MasterSchedule

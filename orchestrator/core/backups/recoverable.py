@@ -1,7 +1,5 @@
 """Which scheduled backups belong to a master, and which of them today's API servers could read."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import StoredBackup

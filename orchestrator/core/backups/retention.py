@@ -1,7 +1,5 @@
 """Decide which backups have expired, and which must stay because their cluster was replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.backups.catalog import (

@@ -1,7 +1,5 @@
 """Rank the members by how up to date their WAL is, and prepare a temporary etcd to open a member's data."""
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Decide which salvaged snapshots a finished restore has made redundant."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """What `backup schedule` refuses, because an option that the operator has left out would lose or expose data."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import replace
 

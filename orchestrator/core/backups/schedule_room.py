@@ -1,7 +1,5 @@
 """Whether the masters' disks have room for all the backups that a schedule would keep."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 

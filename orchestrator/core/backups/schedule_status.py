@@ -4,8 +4,6 @@ One job takes a backup, and another verifies the newest backup. ``wal_archive``,
 the records of the other jobs. `core.monitor` compares all of them with the files that the jobs have left.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Scheduled backups: the times at which each master takes a backup, and the systemd units and scripts for the job."""
 
-from __future__ import annotations
-
 import difflib
 import json
 import math

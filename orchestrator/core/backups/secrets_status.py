@@ -1,7 +1,5 @@
 """The status of the scheduled job that saves a host's certificates and keys."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 This catches the usual mistakes. It cannot see into a script, nor know the options of every program.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 import shlex

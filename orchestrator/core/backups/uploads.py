@@ -1,7 +1,5 @@
 """The operator's command for `backup schedule --upload`, and the state of the job that runs it on a master."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

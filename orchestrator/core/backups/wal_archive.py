@@ -10,8 +10,6 @@ one segment, which ends a window. It is ordinary, and unlike a gap no fault of t
 This module uses only file names and modification times. Damage inside a segment is found only by a replay.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The files that are never chosen for a restore, because an ordinary user could have written them."""
 
-from __future__ import annotations
-
 from orchestrator.core.text import printable
 
 

@@ -1,7 +1,5 @@
 """Group edits into actions: a burst of writes by one person or tool, and what the controllers did about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

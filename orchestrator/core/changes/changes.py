@@ -1,7 +1,5 @@
 """Turn the writes of a WAL into the changes that `changes` lists."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ A restore starts a new history, which reuses revisions for other writes. So a sn
 revision verifies a value only if the snapshot and the WAL do not contradict each other.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Describe each write of a WAL as an edit of an object: what it replaced, who made it, and whether a controller did."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field

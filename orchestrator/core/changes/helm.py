@@ -3,8 +3,6 @@
 Source: helm/helm pkg/storage/driver/secrets.go, pkg/action/validate.go and pkg/action/hooks.go.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import zlib

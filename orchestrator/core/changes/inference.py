@@ -11,8 +11,6 @@ This relies on clients that retry a failed update with the key's current revisio
 first requests in the WAL expect several outdated revisions in ascending order, they look like successful writes.
 """
 
-from __future__ import annotations
-
 import struct
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Set

@@ -1,7 +1,5 @@
 """Find the actions on the same objects just before and after the range of an undo."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ Kubernetes made it, or if the object shows that. It is a person's if a well-know
 unclassified. The result depends on that one write alone, so it is the same in every part of the WAL that is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any

@@ -4,8 +4,6 @@ The WAL does not say where a command ends. `kubectl apply --prune` looks exactly
 deliberate deletion. So an action with the same cause is not undone automatically: the result suggests its undo.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import NamedTuple

@@ -5,8 +5,6 @@ later action than its cause, and that action can be undone only after the CRD is
 Source: Kubernetes documentation, "Extend the Kubernetes API with CustomResourceDefinitions", "Field pruning".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple

@@ -5,8 +5,6 @@ only the objects that did not change between that moment and the compaction. The
 were written after the WAL begins. If an object's value at that moment is older than the WAL, only its name is known.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The range of revisions that identifies an action."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

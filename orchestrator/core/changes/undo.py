@@ -1,7 +1,5 @@
 """Decide which objects `recover --undo` reverts, and to which state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

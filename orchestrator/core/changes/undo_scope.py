@@ -4,8 +4,6 @@ The grouping into actions is a guess, so it never drops a write silently. A writ
 the write itself shows, or in doubt. A doubtful write is not reverted, and fails the undo while it has an effect.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ The writes before that part matter only as the earlier values of the objects tha
 revision that it replaces, and that revision identifies the segment with the earlier value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Check that the masters of a cluster have the same settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts

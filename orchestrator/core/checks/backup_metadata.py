@@ -1,7 +1,5 @@
 """Check what has changed since a backup's metadata was written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.backups.catalog import BackupMetadata, ScheduledBackupMetadata, read_backup_metadata

@@ -4,8 +4,6 @@
 app/phases/certs/certlist.go, and kubernetes/kubernetes#138957.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 

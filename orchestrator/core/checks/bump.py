@@ -8,8 +8,6 @@ etcd's own tool applies the bump if all masters support it. Otherwise, as with a
 into a copy of the snapshot (see `etcd.amend`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod

@@ -1,7 +1,5 @@
 """Checks of the cluster as a whole: its Nodes, its lost masters and its peer addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.checks.manual import RestoreMethod

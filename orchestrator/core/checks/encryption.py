@@ -1,7 +1,5 @@
 """Check that every API server can read the stored objects, whether they are encrypted or not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.encryption import decryption_keys, replaced_keys

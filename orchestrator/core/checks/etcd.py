@@ -1,7 +1,5 @@
 """Checks of each master's etcd: its version, quota, flags and voting status."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.hosts.etcdctl import etcdctl_advice, how_to_get_etcdctl

@@ -3,8 +3,6 @@
 A restore does not stop clients that are outside the inventory.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Iterable, Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """Health checks for a cluster that has a quorum: alarms, and members whose data differs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.hosts.etcdctl import etcdctl_advice

@@ -1,7 +1,5 @@
 """Checks of a single host: its reachability, installed tools, system settings, clock and API server."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping

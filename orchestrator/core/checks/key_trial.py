@@ -1,7 +1,5 @@
 """Evaluate a trial of encryption keys on stored objects. Comparing names is not enough, because names get reused."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """The choice of a strategy, and the checks for `manual`, which restores with etcd's own tool."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

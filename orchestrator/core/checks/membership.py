@@ -1,7 +1,5 @@
 """Check that the masters in the inventory are exactly the members of the etcd cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig

@@ -1,7 +1,5 @@
 """Checks of a host's kubelet and container runtime, and of what they need to start the control plane again."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterator
 

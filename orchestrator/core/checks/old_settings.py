@@ -1,7 +1,5 @@
 """Check that `--with-settings` can restore the manifests of a snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.checks.settings import component_version

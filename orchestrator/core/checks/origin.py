@@ -3,8 +3,6 @@
 If so, the operator is not asked to verify that, and a member without a name can be matched by its peer URL.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, read_backup_metadata

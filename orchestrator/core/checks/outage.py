@@ -1,7 +1,5 @@
 """Decide which findings need a diagnosis."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.model.check_name import Check

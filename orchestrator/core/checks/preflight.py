@@ -1,7 +1,5 @@
 """Run every check. This module imports all checks, so only the commands that need them import it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.checks import blockers

@@ -1,7 +1,5 @@
 """Check which members are down and whether the cluster has a quorum. `core.diagnosis` adds the remedies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.hosts.etcdctl import etcdctl_advice

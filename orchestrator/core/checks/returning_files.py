@@ -1,7 +1,5 @@
 """Check that the masters can start after an undo or a `put-back`, which replace their data or files."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 Source: Kubernetes documentation, "Version Skew Policy". Only minor versions matter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.hosts.distro import Distro

@@ -1,7 +1,5 @@
 """Check that the snapshot matches the cluster and the machines into which it will be restored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.backups.catalog import ScheduledBackupMetadata

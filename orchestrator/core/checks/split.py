@@ -4,8 +4,6 @@ The guards take the ``split_sides`` that the diagnosis has confirmed: only it ca
 damaged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """Check that a master can start on some data. Every run that starts a member checks this first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.checks.encryption import check_encryption_keys

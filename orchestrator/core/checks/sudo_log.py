@@ -1,7 +1,5 @@
 """The check `sudo-log`: every transfer passes through sudo, which may keep a copy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.check_name import Check

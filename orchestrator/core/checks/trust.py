@@ -1,7 +1,5 @@
 """Check that the control plane's certificates are valid, and that all masters use the same CA and keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from ipaddress import ip_address

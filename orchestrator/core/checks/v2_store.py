@@ -3,8 +3,6 @@
 It is in the member's `snap` files and WAL, and not in the database. So no snapshot has it, and no copy of one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from orchestrator.core.hosts.host_facts import HostFacts

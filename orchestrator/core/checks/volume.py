@@ -3,8 +3,6 @@
 The data volume is the directory on the host that contains etcd's data.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping

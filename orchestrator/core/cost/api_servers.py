@@ -1,7 +1,5 @@
 """Tell the API servers that were removed since the snapshot from those that are only down."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts

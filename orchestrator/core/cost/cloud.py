@@ -1,7 +1,5 @@
 """Find the changes on which a controller acts in the cloud once they are reverted. No rollback undoes that."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 

@@ -6,8 +6,6 @@ is so: every key that was last written at or before the snapshot's revision must
 mod_revision. If any key breaks this rule, only the names of the keys can be compared.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Build the query that lists the live keys of one etcd member page by page, and parse its response."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turn a verdict into the command to run next."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Evaluate an API server's reads and writes. A failed request is only a symptom, so the cause is often unknown."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from http import HTTPStatus

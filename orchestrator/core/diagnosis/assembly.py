@@ -1,7 +1,5 @@
 """Build a cluster's state from what its hosts have reported."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

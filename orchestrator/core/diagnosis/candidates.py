@@ -1,7 +1,5 @@
 """Choose the sources that are worth comparing, and find out which of them can be restored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The host's own state takes priority over a log, and a log over conditions that may be harmless, like low disk space.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import replace

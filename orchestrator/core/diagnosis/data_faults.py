@@ -1,7 +1,5 @@
 """The faults found in a member's files. A log message alone never marks a database or WAL as damaged."""
 
-from __future__ import annotations
-
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
 

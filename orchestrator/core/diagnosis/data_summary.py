@@ -1,7 +1,5 @@
 """Summarize what a database holds, so that the candidates for a restore can be compared."""
 
-from __future__ import annotations
-
 import hashlib
 import struct
 import zlib

@@ -1,7 +1,5 @@
 """Find the addresses of former API servers that the Service `kubernetes` still lists."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.observed import Observations

@@ -3,8 +3,6 @@
 The other checks are about a restore or about the inventory, or say what the members and services already show.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 `check` advises `put-back` for them, and `put-back` replaces no other file unless the operator tells it to.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """The findings that a diagnosis adds to those of the checks, and the findings that it makes redundant."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.diagnosis.advice import Diagnosis

@@ -1,7 +1,5 @@
 """Decide which snapshots of other tools are worth a download."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.backups.foreign import ListedFile, newest_first

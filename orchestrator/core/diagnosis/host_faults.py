@@ -1,7 +1,5 @@
 """The faults that can be detected from a host's state, without a log."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

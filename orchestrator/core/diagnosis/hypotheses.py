@@ -4,8 +4,6 @@ The messages are from etcd 3.4 to 3.6 (server/etcdmain, server/etcdserver, serve
 1.34 (cmd/kube-apiserver).
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tell whether a backup's revision may be compared with a member's. `core.hosts.history` explains why it may not."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

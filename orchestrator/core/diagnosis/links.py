@@ -1,7 +1,5 @@
 """Which member reaches which other member's peer port."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import permutations
 

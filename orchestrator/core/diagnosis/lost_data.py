@@ -4,8 +4,6 @@ An API server fills an empty etcd with its namespaces within a minute. The clust
 installed, so only a trace of this cluster's earlier data counts: the member's history, a data directory or a backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid

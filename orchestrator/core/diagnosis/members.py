@@ -1,7 +1,5 @@
 """The state of each member, as reported by its own host and by its peers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates

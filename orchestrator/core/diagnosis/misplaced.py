@@ -4,8 +4,6 @@ A repair only renames, and first stops whatever would start etcd. So the next di
 and decides from its data whether it may start.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """What the hosts have reported for a diagnosis."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property

@@ -4,8 +4,6 @@ A restore forks the history: data that has run for a minute on an old snapshot h
 writes. So dates order only the data of one history, and the objects decide between histories.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.diagnosis.state import ClusterState, Flaw, Source, SourceKind

@@ -1,7 +1,5 @@
 """Choose the queries of a diagnosis. Logs and disks are searched only where something does not work."""
 
-from __future__ import annotations
-
 from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query

@@ -1,7 +1,5 @@
 """Choose the hosts that one command repairs together, which saves a check for each."""
 
-from __future__ import annotations
-
 from orchestrator.core.diagnosis.state import ClusterState, Outlook, ServiceKind
 from orchestrator.core.diagnosis.verdict import Remedy, Verdict
 

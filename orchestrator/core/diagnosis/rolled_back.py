@@ -4,8 +4,6 @@ In a restore, Kublr's agent leaves a copy of the old data in `member.old-*`. Aft
 members' past. But its objects look like writes of its own, once the members have updated or deleted them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.diagnosis.state import Source

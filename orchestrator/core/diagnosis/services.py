@@ -1,7 +1,5 @@
 """The state of what a cluster needs besides etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

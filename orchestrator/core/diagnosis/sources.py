@@ -1,7 +1,5 @@
 """List the data from which a cluster could be restored, each with its age and whether it is this cluster's."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

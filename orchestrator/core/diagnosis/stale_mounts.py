@@ -5,8 +5,6 @@ one only after a restart. The kernel marks such a mount with `//deleted` (proc_p
 process that has started on a wrong CA or key keeps that in its memory.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The state of a cluster, as far as it was observed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto

@@ -1,7 +1,5 @@
 """A component that does not work, and the commands that show or restart it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms

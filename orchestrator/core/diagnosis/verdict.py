@@ -12,8 +12,6 @@ These rules hold for every state:
 7. Only the operator chooses data that another user could have written, or older data in its place.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum, StrEnum, auto

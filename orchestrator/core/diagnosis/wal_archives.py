@@ -1,7 +1,5 @@
 """Report what the masters' WAL archives cover."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.backups.archiver import Archiver, evaluate_archive, read_archiver

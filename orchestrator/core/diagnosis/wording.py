@@ -1,7 +1,5 @@
 """Put a cluster's state and its verdict into sentences."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 

@@ -3,8 +3,6 @@
 A restart does not obey them: a budget that allows no disruption would block a restore for ever.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

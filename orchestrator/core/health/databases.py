@@ -4,8 +4,6 @@ That status is restored with the rest. An operator does not rewrite a condition 
 also counts once its operator has been working for a while on the restored cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What the moved disks that remain open mean for their workloads."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple
 

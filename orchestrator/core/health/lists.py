@@ -1,7 +1,5 @@
 """Lists of objects from an API server, as `templates/host/observe/list.sh` prints them page by page."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

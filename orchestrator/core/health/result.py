@@ -1,7 +1,5 @@
 """The health of the applications after a restore or a rollback."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.applications import MovedDisk, ProtectiveWrite
 from orchestrator.frozen import Frozen
 

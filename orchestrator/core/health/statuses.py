@@ -1,7 +1,5 @@
 """The status of workloads and pods in the API. After a restore, it may still be the status from the snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple

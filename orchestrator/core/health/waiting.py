@@ -1,7 +1,5 @@
 """What stays down after a run until the operator acts. Whatever mends itself, or only needs a look, is not here."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 

@@ -4,8 +4,6 @@ A validating webhook sees only valid objects, so most dry runs resend an existin
 check that a name is free. Source: k8s.io/apiserver pkg/registry/generic/registry/store.go, `Create`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import product

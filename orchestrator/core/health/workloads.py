@@ -4,8 +4,6 @@ A restored pod has the status from the snapshot until its kubelet reports. So a 
 exactly the containers that the status lists, if they have started since the restore, or if the restore has kept it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Bodies may contain Secrets, so they are left out of every ``repr``.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """Classify a machine: bare, without a control plane, or able to sponsor a `join` (serve as its model)."""
 
-from __future__ import annotations
-
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.inventory.inventory import Host

@@ -3,8 +3,6 @@
 A plan contains the completed inventory, so that resuming or undoing a restore uses the same values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts

@@ -1,7 +1,5 @@
 """Discover a cluster's members, API servers and workers from a single master."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The CSI volumes on a host, from kubelet's files and the mount table (`templates/host/lib/facts/disk_facts.sh`)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

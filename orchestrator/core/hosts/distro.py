@@ -9,8 +9,6 @@ plane are installed. The second query examines the data volume that the first on
 An agent is a vendor's service that manages etcd and can restore its data on request; only Kublr has one.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Source: k8s.io/apiserver, pkg/server/options/encryptionconfig/config.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import zip_longest

@@ -1,7 +1,5 @@
 """The configuration of one etcd member, in a form that is the same for every distribution."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.flags import FlagPairs

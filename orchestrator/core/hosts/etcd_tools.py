@@ -1,7 +1,5 @@
 """The restore tools (etcdutl or etcdctl) that are available on a host, and the choice among them."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable

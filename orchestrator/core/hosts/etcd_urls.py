@@ -1,7 +1,5 @@
 """Query which etcd cluster responds at an API server's `--etcd-servers`, which may point to a load balancer."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The etcdctl commands that are suggested to the operator. Most hosts have etcdctl only in etcd's container."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The flags of a component, and the files that they name."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import zip_longest
 

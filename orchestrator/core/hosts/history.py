@@ -4,8 +4,6 @@ A restore or a rollback begins another history, which uses the same numbers for 
 was reverted to revision 100, and has reached 346. A backup from before that, at 232, lacks 246 of its writes, not 114.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 

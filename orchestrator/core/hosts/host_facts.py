@@ -3,8 +3,6 @@
 The model is the same for every distribution. The ``distros`` package fills it from the output of the host's queries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ Source: the agent vendor's page "Backup and restore of etcd database", "Manually
 are not part of cluster DNS.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts

@@ -1,7 +1,5 @@
 """What a host reports about its kubelet: the container runtime, the Node's name, its certificate and static pods."""
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Find the line that says why a program has exited, in the logs of etcd, Kubernetes, the runtimes and systemd."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Locate a member's directory by its peers', where etcd's settings do not name it and its own disk leaves doubt."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 

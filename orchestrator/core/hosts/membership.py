@@ -6,8 +6,6 @@ A cluster id alone does not tell clusters apart: `--force-new-cluster` keeps it,
 of the member that founded the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """The files that a host's control plane names, but that the host lacks."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection
 

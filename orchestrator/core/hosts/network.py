@@ -1,7 +1,5 @@
 """Host addresses and sockets: parse them from URLs and /proc/net, and choose those that other masters can reach."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Sequence

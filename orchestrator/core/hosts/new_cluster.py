@@ -7,8 +7,6 @@ the suspected member's kube-system namespace. If it is not there, there are two 
 is the new one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace

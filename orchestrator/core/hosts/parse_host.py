@@ -1,7 +1,5 @@
 """Parse the facts that every distribution shares: machine, disks, units, data volume and run markers."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Parse a member's responses on its peer and client ports, and the facts about its certificates and keys."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The pods on the hosts, as the hosts themselves know them. This needs neither etcd nor an API server."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence

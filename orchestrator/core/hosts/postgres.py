@@ -1,7 +1,5 @@
 """The PostgreSQL servers in a host's pods, as `observe/postgres.sh` reports them."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import StrEnum

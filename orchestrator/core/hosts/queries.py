@@ -1,7 +1,5 @@
 """Queries of a host's own member and API server: the values that the scripts need, and parsers for the responses."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Each master records etcd's response just before its member stops (`templates/hos
 run finds the same pods.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """The files, certificates and images that a host's control plane needs in order to start again."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping
 

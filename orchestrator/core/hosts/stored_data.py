@@ -1,7 +1,5 @@
 """What a snapshot or a member's own data requires of the master that starts on it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

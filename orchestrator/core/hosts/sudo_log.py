@@ -1,7 +1,5 @@
 """Which streams of a root shell sudo records, according to `sudo -l`. See "I/O logging" in sudoers(5)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

@@ -1,7 +1,5 @@
 """A host's certificates and keys, and the other things that its control plane needs in order to start again."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 Sources: the options of ansible-core's `ssh` connection plugin; the sample inventories of kubespray and kubeasz.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import ChainMap

@@ -3,8 +3,6 @@
 Source: ansible-core 2.19, plugins/inventory/{__init__,ini,yaml}.py, inventory/helpers.py and vars/manager.py.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import string

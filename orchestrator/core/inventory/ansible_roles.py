@@ -1,7 +1,5 @@
 """Decide from their names which groups of an Ansible inventory hold etcd, the control plane and the workers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

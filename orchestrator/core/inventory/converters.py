@@ -6,8 +6,6 @@ masters' names.
 Sources: Kubernetes' Node API; kubeone's page "Terraform Integration".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import zip_longest

@@ -3,8 +3,6 @@
 The class docstrings and field descriptions are published in the JSON Schema and in the reference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Annotated, Literal

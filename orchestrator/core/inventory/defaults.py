@@ -3,8 +3,6 @@
 A default never counts as set by the operator, so a command that knows more about the cluster may replace it.
 """
 
-from __future__ import annotations
-
 from typing import cast
 
 from orchestrator.core.inventory.declared import Policies, Restart, Volumes, WorkerPolicy

@@ -1,7 +1,5 @@
 """The draft of a cluster's first inventory, and its rendering as the YAML file that `init` writes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping

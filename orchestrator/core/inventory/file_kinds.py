@@ -1,7 +1,5 @@
 """Recognise which other tool wrote a file that lists a cluster's hosts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The fleet file, which lists many clusters and the policies for their backups."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Commands for root on a host, written as lines that the operator can read and run on the laptop."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 The file may use shorthand forms, such as a plain list of addresses for a group. The module `shorthand` expands them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

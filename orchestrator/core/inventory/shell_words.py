@@ -1,7 +1,5 @@
 """Split a line into words as `shlex.split(line, comments=True)` does, which takes quadratic time for a long word."""
 
-from __future__ import annotations
-
 import re
 
 from orchestrator.reasons import InvalidValueError

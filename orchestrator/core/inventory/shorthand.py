@@ -3,8 +3,6 @@
 `schema.inventory_schema` describes the same shorthand forms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.inventory.document import MarkedDocument, Path, format_path

@@ -1,7 +1,5 @@
 """Decide how the hosts that `init` has discovered are reached, if the operator's ssh_config has aliases."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from orchestrator.core.inventory.draft import BastionCollector, DraftHost

@@ -1,7 +1,5 @@
 """Translate the `ssh` arguments in Ansible's variables into inventory settings. Sources: ssh(1), ssh_config(5)."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The `ssh` command with which the operator reaches a host by the same route as this tool."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 

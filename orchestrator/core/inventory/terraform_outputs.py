@@ -5,8 +5,6 @@ nest those. An object may have several addresses, so each of its fields gives a 
 `masters.public_ip`.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterator, Mapping, Sequence

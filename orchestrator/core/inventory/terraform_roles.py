@@ -4,8 +4,6 @@ A *family* is the lists of one role whose names differ only in numbers and fille
 `other_master_ips`. Two families of a role may be two networks, two clusters or two pools, so the operator chooses.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

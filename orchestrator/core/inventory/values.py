@@ -1,7 +1,5 @@
 """The types of the values in an inventory. Their validators raise errors that are worded for the operator."""
 
-from __future__ import annotations
-
 import ipaddress
 import posixpath
 import re

@@ -4,8 +4,6 @@ A primary shuts down if the status or the Lease names another pod. It then runs 
 checking which of them is ahead (internal/management/controller/instance_startup.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.applications.failures import ForecastFailures

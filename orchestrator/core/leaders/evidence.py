@@ -4,8 +4,6 @@ The live objects can be outdated: a member without a quorum may lag, and an earl
 PostgreSQL's timelines reveal that, because every promotion starts a higher timeline, which the replicas follow.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

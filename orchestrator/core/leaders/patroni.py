@@ -5,8 +5,6 @@ promotes itself. An election does not help: it ignores the members that have not
 WAL positions without their timelines (ha.py).
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Decide what a restore does about each leader, and whether it may run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

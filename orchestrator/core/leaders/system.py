@@ -1,7 +1,5 @@
 """What a restore must know about a system that records its leader in etcd."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The known systems. No generic rule is safe: a live status with the snapshot's spec makes some operators fail back."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 

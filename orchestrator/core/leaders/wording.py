@@ -1,7 +1,5 @@
 """The plan's effects on leaders, and the commands that a result prints for them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """What a restore does to the applications, and what it writes to prevent that. Plans store both."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum

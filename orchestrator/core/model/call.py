@@ -1,7 +1,5 @@
 """The two kinds of call that a plan can make on a host: an executable with arguments, or one of the plan's scripts."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The parts of a control plane that a run stops."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """The order in which the copy of a snapshot is edited."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind

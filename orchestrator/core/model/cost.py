@@ -1,7 +1,5 @@
 """The cost of a restore: the changes to the cluster since the snapshot, which the restore reverts."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from orchestrator.frozen import Frozen

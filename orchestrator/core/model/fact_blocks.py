@@ -5,8 +5,6 @@ fact's name (templates/host/lib/facts/facts.sh). Unlike an encoding such as base
 on the host for each fact.
 """
 
-from __future__ import annotations
-
 import re
 
 _OPENING_LINE = re.compile(r"^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}) .+$", re.MULTILINE)

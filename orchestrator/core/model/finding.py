@@ -1,7 +1,5 @@
 """Findings, which are the results of preflight checks, and their constructors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 

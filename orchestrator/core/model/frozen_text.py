@@ -4,8 +4,6 @@ A resumed run executes the scripts in its plan, which any release may have writt
 here. To reword such a message, add the new wording as an alternative.
 """
 
-from __future__ import annotations
-
 import re
 
 POD_EXIT = re.compile(r"([a-z-]{1,40}) keeps exiting \(restart ([0-9]+)\)")

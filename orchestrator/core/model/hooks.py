@@ -1,7 +1,5 @@
 """Hooks, which are commands from the operator's inventory that run as steps of a plan."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

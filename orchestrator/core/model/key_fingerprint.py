@@ -1,7 +1,5 @@
 """What plans and backups record of an encryption key."""
 
-from __future__ import annotations
-
 from orchestrator.frozen import Frozen
 
 

@@ -1,7 +1,5 @@
 """What a plan stores about the applications that record their leader in etcd."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from orchestrator.frozen import Frozen

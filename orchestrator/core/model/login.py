@@ -3,8 +3,6 @@
 A password is sent at most once in a login, because each wrong one counts towards locking the account.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """What the plan of a `join` stores about the settings of an empty machine."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.settings import Difference
 from orchestrator.frozen import Frozen
 

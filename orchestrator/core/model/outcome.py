@@ -1,7 +1,5 @@
 """Commands for hosts, the hosts' responses, and the outcomes of actions and probes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

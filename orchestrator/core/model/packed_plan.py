@@ -11,8 +11,6 @@ compressing again, because another version of xz may produce other bytes.
 The compression is xz. gzip looks back only 32 KiB, so it would store each pod's UID twice.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import lzma

@@ -1,7 +1,5 @@
 """How a run keeps a pod from running beside the pod that has replaced it. `core.applications.parking` explains it."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from orchestrator.core.model.applications import ProtectiveWrite

@@ -1,7 +1,5 @@
 """Where things run, which a restore does not revert. `core.applications.placement` explains it."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.frozen import Frozen
 

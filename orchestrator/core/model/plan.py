@@ -3,8 +3,6 @@
 Values that are stored in files are frozen pydantic models. Values that exist only in memory are frozen dataclasses.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """What a plan records about `--with-secrets`. It is enough to undo the run without the archive or its key."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """The record of a point-in-time recovery: what was replayed, how far, and which checks passed."""
 
-from __future__ import annotations
-
 from orchestrator.core.text import pluralize
 from orchestrator.frozen import Frozen
 

@@ -1,7 +1,5 @@
 """The state that every member must report after a restore, until the next write or compaction, and its verification."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ A script declares its values in its opening comment, for example `# values: fold
 required, `owner` is optional, and `units` is a list, which the script reads as `"$@"`. A script has at most one list.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """What plans and reports store about settings. `core.settings` has the settings themselves."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from pydantic import Field

@@ -7,8 +7,6 @@ step in a marker, a directory with the step's name, so the markers show which st
 On a distribution with an agent, a file named restore.db schedules a restore for the next start of etcd's pod.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

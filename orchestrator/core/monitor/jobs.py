@@ -1,7 +1,5 @@
 """Find what keeps a schedule from taking good backups, and from doing what its options promise."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.backups.catalog import is_backup_of

@@ -1,7 +1,5 @@
 """Find what would make `restore --snapshot latest` fail, as far as the backups' metadata shows it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.backups.catalog import (

@@ -1,7 +1,5 @@
 """A problem of the backups, and the commands that clear it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 

@@ -1,7 +1,5 @@
 """What `backup status` has observed, and the status of each master that follows from it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

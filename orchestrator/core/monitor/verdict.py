@@ -1,7 +1,5 @@
 """The one verdict that the screen, the JSON, Nagios and Prometheus print."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Revert the records that `kubectl apply` keeps in an object, so that the next apply works as before the action."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ A writer becomes the owner of every value that it changes. So a deletion has no 
 only removes fields. Source: Kubernetes documentation, "Server-Side Apply", "Field management".
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Checks that refuse to recover objects from an unsuitable snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from orchestrator.core.hosts.api_calls import ApiResponse

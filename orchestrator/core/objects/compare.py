@@ -1,7 +1,5 @@
 """Compare an object in a snapshot with its live counterpart, ignoring the fields that the cluster added."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 A finalizer does not name its controller. But the controller must be allowed to remove it, so RBAC shows the candidates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

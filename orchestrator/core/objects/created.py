@@ -1,7 +1,5 @@
 """Decide which of the objects that an undone action created can be deleted without losing someone else's work."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -3,8 +3,6 @@
 Kubernetes cannot cancel a deletion. The steps make it harmless and let it finish, so that the object can be recreated.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The classes are StorageClasses, IngressClasses, PriorityClasses and RuntimeClasses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Infer from its name what a deleted object was derived from, when its value and its owner are unknown."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

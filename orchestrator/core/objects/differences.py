@@ -1,7 +1,5 @@
 """Compare two versions of an object field by field."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

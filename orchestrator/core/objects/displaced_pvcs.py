@@ -3,8 +3,6 @@
 A PVC's `volumeName` is immutable, so the PVC must be deleted once more. That stops pods, and is left to the operator.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

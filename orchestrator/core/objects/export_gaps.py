@@ -1,7 +1,5 @@
 """Find what an export for `kubectl apply` lacks. Unlike `recover`, it cannot ask the cluster what exists."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from orchestrator.core.objects.dependencies import ordinal_claims, pod_needs, runs_pods

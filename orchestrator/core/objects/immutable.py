@@ -3,8 +3,6 @@
 Each kind has its own rules for what may change, and a rejection often names only `spec`. Dry runs therefore decide.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 A cluster IP is immutable, so such a Service must be deleted once more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ An owner reference contains the owner's UID, and a recreated owner gets a new UI
 object if none of its owners' UIDs exist. A reference is therefore only written with a UID that exists in the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Stop the pods that use a PVC, because they block its deletion, and start them again afterwards."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The rules come from "Restore Reference" in Velero's documentation and from the Kubernetes documentation of each kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

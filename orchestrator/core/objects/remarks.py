@@ -1,7 +1,5 @@
 """What an operator should know about an object that a recovery creates."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Build the API requests that read and write objects, and interpret the API server's responses."""
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode

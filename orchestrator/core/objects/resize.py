@@ -1,7 +1,5 @@
 """A pod's resources can change only through its `resize` subresource, which ignores all other fields (KEP-1287)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any

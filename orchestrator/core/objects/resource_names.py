@@ -1,7 +1,5 @@
 """Translate kubectl's resource names to and from those in etcd's keys, and parse its label selectors."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterable, Mapping
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Plan the write that reverts an action's change in a live object, and leaves every other field as it is."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Reduce a stored object to what its author wrote, by removing the fields that the cluster added."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ A pod's `schedulerName` is immutable, so a released pod keeps the name that park
 stay Pending without any event. Parking does not record the name that it replaces.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

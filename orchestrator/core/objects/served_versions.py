@@ -4,8 +4,6 @@ An API server may store objects in an older version than it serves, so that the 
 still read them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

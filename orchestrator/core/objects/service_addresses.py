@@ -1,7 +1,5 @@
 """Give a recovered Service its old cluster IPs and node ports, unless another Service uses them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace

@@ -5,8 +5,6 @@ strategic merge patches. They say who may own a field, and miss much that only m
 stricter than Kubernetes: a value is atomic unless there is a reason to split it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto

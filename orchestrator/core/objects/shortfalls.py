@@ -1,7 +1,5 @@
 """Objects that exist after a recovery, but lack something that the cluster had assigned to them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core.objects.recovery import PVCS, RecoveryAction, RecoveryItem, RecoveryPlan

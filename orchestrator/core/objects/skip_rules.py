@@ -4,8 +4,6 @@ Sources: the controllers in kubernetes/kubernetes pkg/controller; `nonRestorable
 pkg/controller/restore_controller.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

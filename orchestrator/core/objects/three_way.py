@@ -4,8 +4,6 @@ A value that only one side changed is taken whole. If both did, its shape says w
 a missing field.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The steps that remove what blocks a recovery. They stop pods or skip safeguards, so the operator runs them."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ The file has every Secret, so it must not stay for good. But etcd compacts its h
 is then the only copy of the deleted objects. It is needed until each of them is back, by one command or by many.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Bind a recovered PersistentVolumeClaim (PVC) to its old PersistentVolume."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

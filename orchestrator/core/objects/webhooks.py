@@ -1,7 +1,5 @@
 """Admission webhooks that do not respond: whether waiting can help, and how to bypass them."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

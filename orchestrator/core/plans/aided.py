@@ -7,8 +7,6 @@ a hold keeps the stopped services from starting.
 Source: the vendor's page "Aided restoration of a snapshot".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A host's steps are sent in one SSH call and run detached, so the controllers sta
 disconnects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -16,8 +16,6 @@ and its old controllers would write to the restored cluster. In that case, the r
 final check of the commit phase, which puts the restored data in place, has confirmed that those processes are gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.hosts.host_facts import HostFacts

@@ -11,8 +11,6 @@ no process still believes that it leads:
   conditional, so the step may run at any later time, and on several hosts at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ that boots anyway therefore stays down, unless it had passed that step.
 If too few masters remain for a quorum, the run can only be undone. A new run then restores the remaining masters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.inventory.inventory import Inventory

@@ -4,8 +4,6 @@ By then the stop and down phases have moved the manifests out of kubelet's direc
 ordinary steps that move them back start the other version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

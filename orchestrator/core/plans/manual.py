@@ -11,8 +11,6 @@ token. If an old member starts again, it therefore has a different cluster id, a
 Sources: that vendor's page "Manual restoration of a snapshot", and "Disaster recovery" in etcd's documentation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 

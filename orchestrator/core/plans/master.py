@@ -4,8 +4,6 @@ What a run creates or sets aside near etcd's data has `kr-RUN` in its name: `kr`
 is the run's id.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass

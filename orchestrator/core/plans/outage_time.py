@@ -1,7 +1,5 @@
 """Estimate the control plane outage of a restore. A plan assumes the durations, and a rehearsal measures them."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.plan import StrategyName
 from orchestrator.core.timeouts import RESTART_S
 

@@ -1,7 +1,5 @@
 """The parts of a plan that keep the workers out of the outage: the queries for parked pods and newer pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What the scripts that stop pods cannot find out on their host, as script values. Each host gets only its own part."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -12,8 +12,6 @@ Every worker has steps, because a pod may be replaced after the plan. But the en
 needed (see `engine.pod_steps`). There, the host decides which of its pods are newer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -4,8 +4,6 @@ These plans do not start or stop any service. The files are first staged: no fil
 its files in the run's directory. Files that are replaced are set aside under another name, until `finish` deletes them.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ An archive is older than the master's files, and a master that works needs none 
 missing, or if the diagnosis names it. Some files never return, because they would break what still works.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Collection, Mapping

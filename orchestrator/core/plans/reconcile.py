@@ -13,8 +13,6 @@ What a host reports is untrusted. No single host decides what is executed on ano
   from such a plan, and uses the scripts of this release.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Collection, Mapping

@@ -12,8 +12,6 @@ fails, the workers phase reaches the same state.
    If the Services cannot start early, the kube-proxies keep running.
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

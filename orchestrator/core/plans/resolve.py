@@ -1,7 +1,5 @@
 """The steps that add the peers' names to a master's hosts file, and remove them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core import timeouts

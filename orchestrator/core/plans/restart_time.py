@@ -1,7 +1,5 @@
 """How long the rolling restart of the workers takes, and which batch size shortens a long restart."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

@@ -3,8 +3,6 @@
 `core.runs.phases` lists the phases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The safeguard phase, which takes a safety snapshot of the live cluster before anything changes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.checks.volume import has_room_for_snapshot

@@ -1,7 +1,5 @@
 """The plan that creates, changes or deletes the systemd timers of scheduled backups. It touches no other service."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The steps and queries that stop, hold and start the services of a host."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

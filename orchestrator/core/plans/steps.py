@@ -3,8 +3,6 @@
 `core.model.plan` describes the fields of these types.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from orchestrator.core import timeouts

@@ -4,8 +4,6 @@ The implementations are in `manual.py`, which uses etcd's own restore tool, and 
 distribution's agent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Protocol
 

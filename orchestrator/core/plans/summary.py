@@ -4,8 +4,6 @@ Some of these depend on the restore strategy. The manual strategy restores with 
 aided strategy lets the distribution's agent restore during the outage.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Sized
 
 from orchestrator.core.backups.locations import HostLocation

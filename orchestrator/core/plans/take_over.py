@@ -10,8 +10,6 @@ added:
 The old data that the earlier run set aside stays until the operator runs `finish`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.call import Script

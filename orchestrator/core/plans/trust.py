@@ -1,7 +1,5 @@
 """Decide whether the masters' plan and markers can be trusted, before a run is resumed or undone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from orchestrator.core.inventory.declared import VolumesHook

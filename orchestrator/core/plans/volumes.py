@@ -4,8 +4,6 @@ Either a hook restores the volumes, or the operator does so while the run waits.
 volumes in the same way.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

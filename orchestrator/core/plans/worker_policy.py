@@ -5,8 +5,6 @@ lowers the revision    pods                     1 and 0
 does not               services or if-needed    as `init` writes them, unless the restart stops pods
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from orchestrator.core.hosts.distro import Distro

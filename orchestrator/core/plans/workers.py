@@ -16,8 +16,6 @@ for that `resume` command, and the plan that is stored on the hosts does not cha
 which each worker records its restart, so no worker is restarted twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 The check lists all objects, which forces the API server to decode and decrypt each one.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

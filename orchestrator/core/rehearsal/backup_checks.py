@@ -1,7 +1,5 @@
 """Which of a restore's findings are about the backup. The state of the cluster never fails a rehearsal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 
 from orchestrator.core.hosts.host_facts import HostFacts

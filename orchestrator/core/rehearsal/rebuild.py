@@ -1,7 +1,5 @@
 """A rehearsal's check of whether a backup and its secrets archive can rebuild the masters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Self
 

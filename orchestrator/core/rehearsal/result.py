@@ -1,7 +1,5 @@
 """The result of a rehearsal, in which a temporary etcd restores a snapshot and serves it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -10,8 +10,6 @@ The old history is an *ancestor* of the live one. Revisions and times ascend fro
 read like those of one WAL, with a pause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Metadata cannot always tell. A scheduled backup records no revision, a backup is
 only the WAL knows when an object was deleted. So a backup may be tried, and then give way to an older one.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 

@@ -4,8 +4,6 @@ A renewal is dated by the machine that wrote it, or by whoever edited the Lease.
 certain. So Leases that are renewed side by side vote on the time, and what remains must not run backwards.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence

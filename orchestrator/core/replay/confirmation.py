@@ -4,8 +4,6 @@ This etcd is configured as one of two members, and the other member is never sta
 committed entries in its WAL. But it never becomes the leader, so it does not expire leases or write on its own.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Predict from a listing of the WALs, without reading them, how far `--at end` gets."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from orchestrator.core.replay.sources import WalPlace, WalSource, in_order_of_preference

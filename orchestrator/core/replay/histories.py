@@ -4,8 +4,6 @@ A restore begins a new history. It counts its entries from 1 again, and may repe
 one. So only the entries themselves can show that one copy continues another.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain

@@ -3,8 +3,6 @@
 Ids, terms and indexes can all repeat after a restore, so only the writes tell two histories apart.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """Parse the value of `--at`, which specifies the moment to recover."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ The caller fetches each segment that ``next_segment`` returns and passes it to `
 fails. A copy is read until it ends or is damaged. Reading then continues with another copy that has later entries.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence, Set
 from typing import Protocol
 

@@ -4,8 +4,6 @@ A replay runs past the point (see `core.replay.stopping`), or to the first entry
 state at the point is then read from the replay's history. This way, later entries help to verify it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Set
 from dataclasses import dataclass, field
 

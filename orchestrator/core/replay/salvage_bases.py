@@ -1,7 +1,5 @@
 """What is left on the masters' disks: databases, which can be the base of a replay, and WALs."""
 
-from __future__ import annotations
-
 import json
 import posixpath
 from collections.abc import Iterable, Sequence, Set

@@ -5,8 +5,6 @@ ids. So indexes are compared only within one history. The wanted history is that
 data that the operator has specified.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass

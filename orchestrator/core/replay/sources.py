@@ -4,8 +4,6 @@ Every member has the same committed entries, so one copy is enough. The others f
 cluster got.
 """
 
-from __future__ import annotations
-
 import binascii
 import re
 from base64 import b64decode

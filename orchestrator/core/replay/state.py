@@ -1,7 +1,5 @@
 """The state at one point of a finished replay: its revision, its HashKV, and the buckets of its snapshot."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

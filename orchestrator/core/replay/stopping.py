@@ -5,8 +5,6 @@ confirmed a revision after the point, and then for a fixed number of entries. A 
 the object may be deleted again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from orchestrator.core.replay.clocks import MAX_PAUSE_S

@@ -4,8 +4,6 @@ The WAL has no clock of its own. But the controller manager and the scheduler re
 each renewal contains its time. The workers' Leases are not used, because their clocks may be wrong.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from bisect import bisect_right

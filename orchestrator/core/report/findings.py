@@ -1,7 +1,5 @@
 """Format the findings of checks: group identical messages from many hosts, and shorten long lists."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 

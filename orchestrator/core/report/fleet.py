@@ -1,7 +1,5 @@
 """Format the results of a `fleet` command, which works on many clusters: as a table, as JSON and as JUnit XML."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

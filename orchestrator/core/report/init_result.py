@@ -1,7 +1,5 @@
 """The result of the `init` command, which writes an inventory, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal

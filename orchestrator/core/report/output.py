@@ -1,7 +1,5 @@
 """What a command returns: one result, from which both its text and its JSON are made."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 

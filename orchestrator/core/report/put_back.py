@@ -1,7 +1,5 @@
 """What `put-back` and its rollback show before they change anything."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

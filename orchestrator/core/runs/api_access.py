@@ -4,8 +4,6 @@ Running pods do not need the control plane. But a kubelet that has restarted doe
 lists them, so whatever stops on such a host stays down. A restart step therefore `requires` this check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

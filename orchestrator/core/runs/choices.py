@@ -1,7 +1,5 @@
 """The operator's choices that a stored plan records, as the options of a suggested command."""
 
-from __future__ import annotations
-
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan

@@ -1,7 +1,5 @@
 """The components that a run has stopped and not started again, derived from its plan and its markers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.model.call import Script

@@ -1,7 +1,5 @@
 """Find the masters that a run has excluded, and that must never start on their old disks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

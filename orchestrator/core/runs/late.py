@@ -5,8 +5,6 @@ reboot starts nothing there. The other masters get a marker with the late master
 A later attempt runs the phases that the late master has missed, and then starts that master.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from orchestrator.core.model.plan import Phase, Plan, Probe, Step

@@ -1,7 +1,5 @@
 """Extend the lock-out of older attempts to the writes that are not steps. `engine.fence` covers the steps."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.script_header import parse_header

@@ -4,8 +4,6 @@ These functions run steps and report on markers. Their output is a few lines of 
 because a login shell may print a banner.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Which snapshot a run restores. An operator who comes back to an interrupted restore may expect another."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.runs.late import next_phase
 from orchestrator.core.runs.markers import RecordsByHost

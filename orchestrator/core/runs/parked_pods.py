@@ -1,7 +1,5 @@
 """The queries that find and release parked pods, and what their responses mean."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 
 from orchestrator.core.model.call import Script

@@ -1,7 +1,5 @@
 """The history of a cluster's runs, and what can still be done with each run."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

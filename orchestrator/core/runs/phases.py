@@ -51,8 +51,6 @@ A resumed run continues at the last phase in which any step has started, accordi
 checks that phase's steps and preconditions again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """When the pod steps of a plan are due, and what it means if a host misses one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import takewhile
 

@@ -3,8 +3,6 @@
 Progress is never stored. It is always derived from the markers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from itertools import pairwise

@@ -3,8 +3,6 @@
 A failure on a host is a value, not an exception.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

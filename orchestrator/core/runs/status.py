@@ -1,7 +1,5 @@
 """The progress of a run by phase and host, derived from the markers on its hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Markers are converted to journal events, so that the timeline is also available on a laptop without the journal.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 That command is the run's fallback: an abort, a rollback, an unlock or a new restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from orchestrator.core.model.check_name import Check

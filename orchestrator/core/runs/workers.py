@@ -1,7 +1,5 @@
 """What a run knows about its workers, and the progress of their restart."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Compare two masters' settings, or one master's at two times."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Describe the result of a comparison of settings."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from orchestrator.core.model.settings import Aspect, Difference, ManifestChange, Origin

@@ -1,7 +1,5 @@
 """List every difference between two manifests, without their secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.settings.secrets import HIDDEN, shown_value

@@ -1,7 +1,5 @@
 """Find and identify the manifests of a host's control plane."""
 
-from __future__ import annotations
-
 import hashlib
 import posixpath
 from collections.abc import Sequence

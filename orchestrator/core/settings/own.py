@@ -3,8 +3,6 @@
 Source: the command line references of Kubernetes and etcd, and kubeadm's app/phases/{controlplane,etcd,kubelet}.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

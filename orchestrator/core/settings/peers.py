@@ -1,7 +1,5 @@
 """Compare the settings of a joining master with those of its peers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The rest, such as limits and the pull policy, may have been set by admission controllers, and may never have run.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Any

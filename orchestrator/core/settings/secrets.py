@@ -1,7 +1,5 @@
 """Keep the secrets in flags out of screens, plans and reports."""
 
-from __future__ import annotations
-
 import re
 
 from orchestrator.core.hosts.flags import names_input_file

@@ -1,7 +1,5 @@
 """Compare the settings of a cluster's hosts with those that a snapshot records."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The settings that a snapshot records: the static pods in its mirror pods, and kubelet's version in its Nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 

@@ -4,8 +4,6 @@ If one has, `--at` is not suggested for that snapshot. The replay would reapply 
 with them the mirror pods from which `--with-settings` takes the manifests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 The value may hold secrets, because flags can. Only the results of `compare` are safe to show or store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 

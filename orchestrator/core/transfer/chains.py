@@ -5,8 +5,6 @@ next host as it arrives, so the laptop uploads only one copy, regardless of the 
 receive the same bytes, so a resumed chain starts at the offset of the host that has received the least.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ sender must see the same SSH host key for the receiver as the laptop does. Secon
 with a forced command.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ This check is used when no snapshot defines what the members must contain. The i
 ``templates/host/start/is_equal.sh`` on each master.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

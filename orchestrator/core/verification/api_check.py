@@ -8,8 +8,6 @@ etcd itself is checked in `core.verification.restored`. The parameter ``verified
 is None in a resumed run if an earlier process has already made the check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.api_calls import is_node_ready

@@ -3,8 +3,6 @@
 Each host runs `templates/host/observe/api.sh`. `core.verification.api_check` evaluates the parsed responses.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from typing import Any

@@ -4,8 +4,6 @@ Wherever a query can inspect a host's state, the verdict rests on that state, no
 was meant to change the state.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ revisions are read, never the contents of objects. A lease counts as renewed sin
 newer than the snapshot's.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator

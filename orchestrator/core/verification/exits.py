@@ -4,8 +4,6 @@ For etcd, only known errors count as permanent. A port, a lock, a name, a peer o
 start. The other components may be killed without logging an error, so their exits are counted.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace

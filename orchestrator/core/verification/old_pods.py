@@ -5,8 +5,6 @@ if the restore does not bump the revision; see `core.checks.bump`. The hosts rep
 their clocks differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

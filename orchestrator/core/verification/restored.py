@@ -15,8 +15,6 @@ hash of a member that passed both checks. This is enough, because a HashKV cover
 raft has added since the restore.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

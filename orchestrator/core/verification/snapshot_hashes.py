@@ -5,8 +5,6 @@ placeholders are replaced with the responses that a newer etcd would give, so th
 A member sends a snapshot only once it has had a quorum.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -4,8 +4,6 @@ kubeadm builds from its ConfigMap alone, but applies patches before it writes a 
 here replaces a pod's whole `spec`, so flags come with their volumes and variables, and nothing starts without them.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Parse what hosts and snapshots report about a cluster that kubeadm manages, and about its new machines."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

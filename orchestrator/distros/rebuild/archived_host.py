@@ -1,7 +1,5 @@
 """The facts that a host will have once an archive's files are installed. No file leaves the laptop for this."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping

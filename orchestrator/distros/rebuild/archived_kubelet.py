@@ -3,8 +3,6 @@
 Source: Kubernetes 1.34, cmd/kubelet/app/server.go. A flag wins over a drop-in, which wins over the main file.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field

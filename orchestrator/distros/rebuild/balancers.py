@@ -3,8 +3,6 @@
 Source: kubeadm's "High Availability Considerations", and the manuals of haproxy, nginx, keepalived and kube-vip.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

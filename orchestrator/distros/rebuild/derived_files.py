@@ -3,8 +3,6 @@
 The manifests come from the mirror pods, even if the copy has some: those are one master's, and may predate an upgrade.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Sources: Kubernetes 1.34, pkg/volume/hostpath/host_path.go, cmd/kubelet/app/server.go and pkg/credentialprovider/plugin.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Read kubeadm's masters from an archive, and adapt their files to other machines."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

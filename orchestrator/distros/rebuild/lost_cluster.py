@@ -1,7 +1,5 @@
 """Parse what a snapshot records about kubeadm's lost masters, and what hosts report about their endpoint."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping, Sequence

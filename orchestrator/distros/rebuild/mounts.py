@@ -1,7 +1,5 @@
 """What a static pod mounts from its host, and which of that is configuration."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

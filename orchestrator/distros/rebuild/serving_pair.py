@@ -3,8 +3,6 @@
 kubeadm does not issue this pair. kubelet exits if a named file is missing, and generates its own pair if none is named.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Sources: systemd.syntax(7), and "Specifiers" in systemd.unit(5).
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

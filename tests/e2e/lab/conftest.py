@@ -1,7 +1,5 @@
 """Lab fixtures. The lab starts once, is reset before each test, and is never skipped."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Give a lab host other disks for the duration of a test."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Run older releases against the lab. `python -m tests.e2e.lab.releases COMMIT [NAME]` records a release's files."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import shutil

@@ -1,7 +1,5 @@
 """The setup of a fault test (a lab with writes after its backup, and two laptops) and assertions on its outcome."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """`backup` of a running cluster: it is complete, falls back to the next master, and leaves nothing on the hosts."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -4,8 +4,6 @@ Most cases request and confirm a complete restore, so a missing check would be n
 a host (options, inventories, snapshots) is tested in the cheaper tiers.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,7 +1,5 @@
 """The Containerfile's commands on Debian. Its base image needs a registry, so the lab's image stands in for it."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.commands import run

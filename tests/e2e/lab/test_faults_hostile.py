@@ -1,7 +1,5 @@
 """Hosts that are compromised, or that hang."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Host faults: a host dies, reboots, loses its network, fills its disk, or has its files changed."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Laptop faults: it is killed, interrupted or suspended, loses its terminal, or races a second laptop."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import signal

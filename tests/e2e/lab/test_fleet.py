@@ -1,7 +1,5 @@
 """`fleet` against live hosts, run locally and on Dask workers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """`init` writes a complete inventory from the address of one master."""
 
-from __future__ import annotations
-
 import shutil
 
 from harness.lab.hosts import MASTERS

@@ -1,7 +1,5 @@
 """The number of SSH calls before a run starts. On a slow link, the operator waits for each call."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The manual strategy on Kublr masters, which restores with etcd's own tool instead of Kublr's agent."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 OLD_ETCD selects another of conda-forge's versions.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import dataclass

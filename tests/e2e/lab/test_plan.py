@@ -3,8 +3,6 @@
 The data loss that the plan reports is also verified, key by key.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`rehearse` with binaries taken from a container image."""
 
-from __future__ import annotations
-
 import json
 
 from harness.commands import run

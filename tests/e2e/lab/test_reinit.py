@@ -1,7 +1,5 @@
 """`reinit`: a member that has lost its data rejoins while the other members keep serving."""
 
-from __future__ import annotations
-
 import json
 import time
 

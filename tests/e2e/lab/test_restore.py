@@ -1,7 +1,5 @@
 """The main use case: restore a cluster of 400 MB that has newer writes and has lost one master's data."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Scheduled backups on the masters: a timer takes one, and a restore uses it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import time

@@ -1,7 +1,5 @@
 """A restore from a snapshot that neither the laptop nor a master has."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """etcd as a systemd unit, with API servers on the same hosts or on separate ones."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Undoing a run: before anything was stopped, before the point of no return, and after the workers restarted."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

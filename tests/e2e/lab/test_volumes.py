@@ -1,7 +1,5 @@
 """Persistent volumes between commit and start: a hook on the masters, and a hook on the laptop."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

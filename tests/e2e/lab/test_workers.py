@@ -1,7 +1,5 @@
 """The pause for the volumes, and a worker that does not become ready after its restart."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ Two states are equal if every path has the same type, mode, owner, size and sha2
 listed in EXCEPTIONS, and a test prints them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Faults while a snapshot is copied from master to master. The stories of host faults begin with them."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

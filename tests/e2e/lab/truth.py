@@ -1,7 +1,5 @@
 """Ground truth for the tests: the state of the cluster and its hosts, read without the product."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """What `check` finds out about a real API server that says that it is ready."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """The check after a restore finds a dead webhook on a real API server, however few writes it matches."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shlex

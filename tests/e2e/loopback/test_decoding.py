@@ -1,7 +1,5 @@
 """Objects decoded from a snapshot equal what the API server returned when the snapshot was taken."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The barriers' probes against a real API server that rejects anonymous requests and encrypts everything."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from pathlib import Path

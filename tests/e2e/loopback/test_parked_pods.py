@@ -1,7 +1,5 @@
 """A real API server releases a parked pod, for the run's script and for the command that the result prints."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Real controllers start on the edited copy. The tests stand in for kubelet and for the storage's attacher."""
 
-from __future__ import annotations
-
 import json
 import time
 from dataclasses import dataclass, replace

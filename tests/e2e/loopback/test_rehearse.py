@@ -1,7 +1,5 @@
 """`rehearse` with a real API server: it lists every object of a real cluster's snapshot, encrypted ones too."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

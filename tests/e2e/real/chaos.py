@@ -5,8 +5,6 @@ follows `next:`. The assertions are those of `make e2e-full`. The command prints
 exits with 1 if any run failed. The same seed and run number reproduce the same faults.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Fixtures for the real cluster, which starts once and is never skipped."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Change kubeadm's masters as operators do, without telling kubeadm, and judge whether a new master has it all."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 

@@ -1,7 +1,5 @@
 """What a restore must not do to the applications. Their logs and the hosts' own records are the evidence."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from dataclasses import dataclass, field

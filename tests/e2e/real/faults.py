@@ -1,7 +1,5 @@
 """Faults to inject into hosts during a run: power cuts, killed processes, network partitions and full disks."""
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """What commonly goes wrong on a kubeadm master, and the repairs that only its operator can make."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A worker that joins a kubeadm cluster after the backup, with settings that only its Node object has."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

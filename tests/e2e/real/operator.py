@@ -1,7 +1,5 @@
 """An operator who does only what the commands print, and remembers each acknowledged write."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Replace a kubeadm master by a machine that has only the packages, and judge its join."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import asyncssh

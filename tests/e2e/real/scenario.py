@@ -1,7 +1,5 @@
 """The scenario of one chaos run, generated from a seed: which faults happen when, and how the operator recovers."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """`init --from KUBECONFIG` gets the hosts from a real cluster's API server."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A round trip on real Kubernetes: back up, make changes, restore, and verify that the backup's state is back."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

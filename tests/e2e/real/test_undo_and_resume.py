@@ -1,7 +1,5 @@
 """Recovery from interrupted runs and lost members on real Kubernetes: resume and abort."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

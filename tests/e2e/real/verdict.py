@@ -1,7 +1,5 @@
 """Collects the judgements of one restore. A restore takes minutes, so the first harm must not hide the others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

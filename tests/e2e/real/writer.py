@@ -1,7 +1,5 @@
 """A client that keeps creating objects, and remembers which of them the cluster has acknowledged."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

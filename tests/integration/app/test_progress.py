@@ -1,7 +1,5 @@
 """Reading a whole snapshot reports progress."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.snapshots import make_snapshot

@@ -4,8 +4,6 @@ Most commands spend far longer on their imports than on a small file, so each pr
 imported the package. The tests of startup and of the standard streams start a new interpreter instead.
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Build `orchestrator fleet` command lines."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The backups of a master that does not respond are unknown, not absent."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A command that cannot write its output prints two lines and sets an exit code, without a traceback."""
 
-from __future__ import annotations
-
 import errno
 import io
 import json

@@ -1,7 +1,5 @@
 """`fleet` with real processes: a failure in one cluster does not affect the results of the others."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """`fleet --scheduler` with a real scheduler and workers over TLS, each in its own directory."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -3,8 +3,6 @@
 The tests look at modules, because startup time depends on the machine.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """A command that fails with `--json` prints its failure as a document on standard output."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Callable

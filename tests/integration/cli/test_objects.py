@@ -1,7 +1,5 @@
 """`snapshot get`, `ls`, `diff` and `recover` as subprocesses: nothing is dropped without a warning."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import signal

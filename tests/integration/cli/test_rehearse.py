@@ -1,7 +1,5 @@
 """`rehearse` with a real etcd: its verdict, and its cleanup after being killed."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

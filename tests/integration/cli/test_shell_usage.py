@@ -4,8 +4,6 @@ Other files cover `next:` lines (`test_next_steps.py`), failures with `--json` (
 names (`test_before_login.py`). Commands that need a cluster run against the demo.
 """
 
-from __future__ import annotations
-
 import gzip
 import os
 import re

@@ -1,7 +1,5 @@
 """The `snapshot` commands as subprocesses: exit codes, text output and JSON."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A real shell parses a quoted word back to the original."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """The runbook is readable, matches the plan, and runs in a real shell."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """A real shell does not interpret the values passed to a script."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

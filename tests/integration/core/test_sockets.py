@@ -1,7 +1,5 @@
 """The socket patterns match the kernel's /proc/net/tcp entries for real sockets."""
 
-from __future__ import annotations
-
 import re
 import socket
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Run the demo as a user would: the whole scenario with both kinds of hosts, and every way to stop it."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

@@ -3,8 +3,6 @@
 systemd and rclone are stand-ins there, so the upload does not leave its host.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A visitor who runs the demo on a terminal of 80 columns, and types into its shell."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os

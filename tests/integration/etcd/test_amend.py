@@ -1,7 +1,5 @@
 """Every real etcd takes the revision bump in a copy of a snapshot, and reports the hash that was derived for it."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

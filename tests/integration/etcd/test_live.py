@@ -1,7 +1,5 @@
 """Scanning the live keys of snapshots saved by a real etcd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

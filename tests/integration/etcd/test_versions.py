@@ -1,7 +1,5 @@
 """The version compatibility rules match real etcd."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from functools import cache

@@ -4,8 +4,6 @@ A `Site` provides what the tests need besides the five operations of `Remote`: e
 failures. To test another implementation, add a factory to `SITES`.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

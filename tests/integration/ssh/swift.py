@@ -4,8 +4,6 @@ Its four servers run as processes of the current user, with a directory as the o
 The package installs a library for the system's Python and no services.
 """
 
-from __future__ import annotations
-
 import getpass
 import hashlib
 import secrets

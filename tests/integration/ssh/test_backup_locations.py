@@ -1,7 +1,5 @@
 """One suite for backups and snapshots in every kind of location, each behind a real server."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import hashlib

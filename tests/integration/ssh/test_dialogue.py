@@ -1,7 +1,5 @@
 """Logins that need more than a key, against real sshds: passwords, one-time codes and the operator's own session."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """`rehearse --on HOST` with a real etcd behind a real sshd: the verdict, and the cleanup after failures."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

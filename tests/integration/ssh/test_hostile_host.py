@@ -1,7 +1,5 @@
 """When a host behind a real sshd floods or stalls a stream, every call still returns and reports the failure."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Connecting to a host over a real sshd: host keys, logins, ssh_config and bastions."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import socket

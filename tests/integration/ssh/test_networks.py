@@ -1,7 +1,5 @@
 """Network setups over a real sshd: IPv6, and an HTTP proxy in the laptop's environment."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An ssh_config has the same effect with the real `ssh`, with `ssh -G` and asyncssh, and with the built-in parser."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

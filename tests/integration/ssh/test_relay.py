@@ -1,7 +1,5 @@
 """Relaying a file between three hosts, each behind its own OpenSSH server, with injected failures."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

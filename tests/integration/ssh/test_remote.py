@@ -1,7 +1,5 @@
 """The contract that every `Remote` must meet. Actions are real shell scripts that leave files on the host."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import hashlib

@@ -1,7 +1,5 @@
 """`salvage` on the remains of a real etcd, behind a real sshd. Only the masters' facts are made up."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

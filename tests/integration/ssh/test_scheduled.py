@@ -1,7 +1,5 @@
 """The real `age` encrypts scheduled backups to the keys that the command line accepts."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

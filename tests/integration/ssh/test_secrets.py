@@ -1,7 +1,5 @@
 """The masters' files are saved to one encrypted archive and written back, over a real sshd."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

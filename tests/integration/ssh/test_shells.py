@@ -1,7 +1,5 @@
 """Login shells that print a greeting on both streams or are not POSIX shells. Needs root."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Commands do not wait long for a host that drops every packet, and never take a slow host for such a one."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import AsyncIterator

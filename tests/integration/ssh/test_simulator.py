@@ -1,7 +1,5 @@
 """A simulated host meets the same contract as a real one: every scenario here runs on both."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """A slow name server does not make a live host look silent, and a failing one is named."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time

@@ -1,7 +1,5 @@
 """Becoming root with real sudo, as users that these tests create and remove. Needs root."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """What a host is sent, and that a busy link makes no host look dead. A proxy in front of a bastion is the link."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Wait asynchronously for a condition on a host."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable

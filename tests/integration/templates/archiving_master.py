@@ -1,7 +1,5 @@
 """A fake master on which a schedule with `--wal` is installed."""
 
-from __future__ import annotations
-
 import os
 import time
 from dataclasses import dataclass, replace

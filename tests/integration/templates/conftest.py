@@ -1,7 +1,5 @@
 """Fixtures for the host script tests, which run once per shell."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A host simulated in a directory. A real shell runs scripts there as it would run actions and queries."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

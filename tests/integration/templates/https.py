@@ -1,7 +1,5 @@
 """A real HTTPS server on 127.0.0.1 for scripts that send requests."""
 
-from __future__ import annotations
-
 import shutil
 import ssl
 from collections.abc import Iterator

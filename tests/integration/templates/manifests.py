@@ -1,7 +1,5 @@
 """Helpers that create static pod manifests and move them with the host scripts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.integration.templates.host import RUN, FakeHost, ScriptResult

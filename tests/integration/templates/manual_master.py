@@ -1,7 +1,5 @@
 """Run the manual strategy's scripts on one master, with the arguments that the planner would pass."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Simulate an etcd that has its database open."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """A host with pods. The processes are real, and a stub reports their cgroups."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time

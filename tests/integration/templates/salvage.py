@@ -1,7 +1,5 @@
 """Run the salvage script on a member's data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Render and run the scheduled backup script."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

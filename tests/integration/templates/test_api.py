@@ -1,7 +1,5 @@
 """Queries to a host's own API server after a run, with a real shell, curl and mutual TLS."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Whether a worker's kubelet reaches a ready API server, asked with the real curl."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path

@@ -1,7 +1,5 @@
 """After a restore with a bump, a worker restarts only when its kubelet has ended the newer pods."""
 
-from __future__ import annotations
-
 import os
 import time
 

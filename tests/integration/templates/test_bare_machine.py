@@ -1,7 +1,5 @@
 """What a new machine reports before a rebuild, and about its kubelet and static pods after the start."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """At most one run claims a host, even when runs race."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The scripts that call the vendor's agent to schedule a restore or take a safety snapshot, and check its work."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

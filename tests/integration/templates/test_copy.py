@@ -1,7 +1,5 @@
 """Staging a snapshot that is already on the master: the copy is atomic and the source is unchanged."""
 
-from __future__ import annotations
-
 import hashlib
 
 from tests.integration.templates.host import FakeHost, ScriptResult, tree

@@ -1,7 +1,5 @@
 """The guards of the scripts that move or delete etcd's data. A script that refuses has changed nothing."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from collections.abc import Mapping

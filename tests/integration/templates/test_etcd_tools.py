@@ -1,7 +1,5 @@
 """Binaries discovered on a host run as root, so only those that no other user can modify are used."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

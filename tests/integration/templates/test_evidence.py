@@ -1,7 +1,5 @@
 """The queries for evidence, on real keys and on the files of a real, stopped etcd."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Finding the log line that explains why a control plane component exited."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

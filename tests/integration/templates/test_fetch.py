@@ -1,7 +1,5 @@
 """A host's requests to its own member and API server over real TLS, with curl or the openssl fallback."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

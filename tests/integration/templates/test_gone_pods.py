@@ -1,7 +1,5 @@
 """A pod is gone only when kubelet has finished with it, and with its volumes."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """Identify the cluster of a member's database by the UID of kube-system."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A member that closes the connection on a hash request has either rejected the revision or not started yet."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

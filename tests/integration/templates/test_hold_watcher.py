@@ -1,7 +1,5 @@
 """A hold of kubelet ends by itself if no laptop ends it."""
 
-from __future__ import annotations
-
 import fcntl
 import time
 from collections.abc import Callable

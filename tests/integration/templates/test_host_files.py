@@ -1,7 +1,5 @@
 """The archive of a master's files, written by a real shell and tar."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The host and volume queries, run on this machine: they collect facts and change nothing."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Edits of the hosts file change the run's own lines and nothing else."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

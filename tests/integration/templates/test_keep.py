@@ -1,7 +1,5 @@
 """The old data is copied completely, once, and never while etcd runs. The proof uses the list of its files."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Listing the keys of a real etcd that has been written to since its snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The volume query identifies the cluster by reading the kube-system namespace from a real etcd."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

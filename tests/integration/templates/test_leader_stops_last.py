@@ -1,7 +1,5 @@
 """The leader stops last when three real etcd members stop together."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

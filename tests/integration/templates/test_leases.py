@@ -1,7 +1,5 @@
 """Releasing the controllers' Leases and waiting for new leaders, with a real shell, curl and TLS."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

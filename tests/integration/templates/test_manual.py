@@ -1,7 +1,5 @@
 """The manual strategy's scripts with etcd's real tools: staging, placing and undoing."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Evidence of a member's contents, collected by the host script from a real etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path

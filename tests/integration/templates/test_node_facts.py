@@ -1,7 +1,5 @@
 """A hung container runtime is reported within seconds, and a stopped one is not queried."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

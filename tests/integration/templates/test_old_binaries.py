@@ -1,7 +1,5 @@
 """Scripts work with the binaries of Red Hat 7: systemd 219, coreutils 8.22, util-linux 2.23 and bash 4.2."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

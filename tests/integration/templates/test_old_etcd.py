@@ -1,7 +1,5 @@
 """Hashes that are computed from a member's snapshot, and the scripts on etcd 3.2, 3.3 and 3.4.3."""
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Data behind a symlink to another disk is renamed on that disk and never copied."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

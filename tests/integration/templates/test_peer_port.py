@@ -1,7 +1,5 @@
 """A host queries its own real etcd, which listens on all addresses and verifies peer certificates."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Static pod manifests move out of kubelet's directory and back atomically, and never overwrite a foreign file."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.integration.templates.host import FakeHost

@@ -4,8 +4,6 @@ The processes are real. They run in a separate network namespace, because other 
 Each is a renamed copy of bash, which can ignore a signal and keep a file open.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

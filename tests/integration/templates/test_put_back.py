@@ -1,7 +1,5 @@
 """The scripts that write a master's files from an archive and undo the write, run by a real shell."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from pathlib import Path

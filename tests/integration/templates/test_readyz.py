@@ -1,7 +1,5 @@
 """An API server before Kubernetes 1.16 has no /readyz. A stand-in for curl gives the responses."""
 
-from __future__ import annotations
-
 import subprocess
 
 import pytest

@@ -1,7 +1,5 @@
 """A host forwards requests to its own API server, with a real shell, curl and mutual TLS."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from collections.abc import Iterator

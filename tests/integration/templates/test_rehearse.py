@@ -1,7 +1,5 @@
 """A rehearsal on a host with real etcd: which binaries it uses and when it refuses to run."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

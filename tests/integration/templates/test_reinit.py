@@ -1,7 +1,5 @@
 """The scripts that ask the etcd pod to reinitialize its member, and check the result."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.integration.templates.host import RUN, FakeHost

@@ -1,7 +1,5 @@
 """A failed member rejoins a real cluster: a healthy member re-adds it, and etcd joins outside its service."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

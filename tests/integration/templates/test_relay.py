@@ -1,7 +1,5 @@
 """templates/relay.sh on one host, in every shell: receiving data on stdin and editing authorized_keys."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import os

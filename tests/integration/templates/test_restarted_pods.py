@@ -1,7 +1,5 @@
 """Finding pod containers on a host, and stopping those that a restore or a restart would harm."""
 
-from __future__ import annotations
-
 import json
 import os
 

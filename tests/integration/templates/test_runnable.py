@@ -1,7 +1,5 @@
 """Problems that would keep a joining etcd from running are detected before its member is removed."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

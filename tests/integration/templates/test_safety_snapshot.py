@@ -1,7 +1,5 @@
 """A safety snapshot from etcd's gateway is either complete or absent."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import ssl

@@ -1,7 +1,5 @@
 """Salvaging a snapshot from the data of a stopped member, with real etcd."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

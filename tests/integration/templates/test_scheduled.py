@@ -1,7 +1,5 @@
 """The scheduled backup script is atomic, skips hosts that a run holds, and always keeps the newest backup."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import subprocess

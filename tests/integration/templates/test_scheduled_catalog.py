@@ -1,7 +1,5 @@
 """How a schedule's jobs read their directory. `test_scheduled_parity.py` compares that with the laptop's catalog."""
 
-from __future__ import annotations
-
 import calendar
 import json
 import random

@@ -3,8 +3,6 @@
 A stub built on pyrage replaces the `age` binary here. The contract tests use the real binary.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A timer has no Python, so some rules exist twice. The same generated input must give the same result in both."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 from pathlib import Path

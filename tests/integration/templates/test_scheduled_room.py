@@ -1,7 +1,5 @@
 """A schedule that keeps backups by their age does not fill the disk."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Each master saves and uploads its own files, and the laptop finds those that fit a snapshot."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

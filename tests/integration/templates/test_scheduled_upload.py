@@ -1,7 +1,5 @@
 """The uploader as its timer runs it, and a restore from nothing but its copy."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import threading

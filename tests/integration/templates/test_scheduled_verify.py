@@ -1,7 +1,5 @@
 """The script that verifies a scheduled backup with etcd's own tool detects damage and cleans up after itself."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The WAL archiver as its timer runs it, on fake segments, and what the probes then report."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import os

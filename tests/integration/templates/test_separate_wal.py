@@ -4,8 +4,6 @@ Only the WAL files move; the directory and its other files stay. The tests inter
 show that etcd never starts with a mixture of old and restored files.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Checking what the control plane needs to start again, on this machine and with real certificates."""
 
-from __future__ import annotations
-
 import base64
 import subprocess
 from pathlib import Path

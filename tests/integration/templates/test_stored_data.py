@@ -1,7 +1,5 @@
 """What is read from the data of a real, stopped etcd predicts whether another version starts on it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A later backup removes the files of a backup whose laptop died."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

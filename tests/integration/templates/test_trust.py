@@ -1,7 +1,5 @@
 """The volume query prints only names, dates and checksums of a master's certificates, keys and encryption."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

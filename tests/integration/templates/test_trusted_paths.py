@@ -1,7 +1,5 @@
 """Root never runs a binary or writes to a directory if other users can modify any component of its path."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Undoing a run on one host: the scripts survive a crash between any two lines and touch only the run's files."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from dataclasses import replace

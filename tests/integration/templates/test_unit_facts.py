@@ -1,7 +1,5 @@
 """The host query detects etcd in a systemd unit, including kubespray's wrapper around `docker run`."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.inventory.declared import Paths

@@ -3,8 +3,6 @@
 A `systemctl` stub records the commands. The end-to-end tests cover the behaviour of real services.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import time

@@ -1,7 +1,5 @@
 """Hosts whose coreutils are uutils, as on Ubuntu 25.10."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

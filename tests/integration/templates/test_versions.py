@@ -1,7 +1,5 @@
 """The proof of a restore, run against real members of every etcd version."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from shutil import which

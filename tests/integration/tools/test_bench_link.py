@@ -1,7 +1,5 @@
 """Test that the benchmarks' proxy is as slow as it claims. A busy machine only adds time, so bounds are from below."""
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import threading

@@ -1,7 +1,5 @@
 """Test that the generated inputs of `make bench-commands` are what the benchmark claims."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from harness.wal import START_S, MemoryScratch, read_copies, sample_object

@@ -1,7 +1,5 @@
 """The release's man pages and completions match the CLI, and groff and the shells can read them."""
 
-from __future__ import annotations
-
 import io
 import shutil
 import subprocess

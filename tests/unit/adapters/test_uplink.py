@@ -1,7 +1,5 @@
 """The gate in front of the laptop's link, on a modelled link in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from dataclasses import dataclass, field

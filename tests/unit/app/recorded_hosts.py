@@ -1,7 +1,5 @@
 """Fake hosts that respond with recorded output."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

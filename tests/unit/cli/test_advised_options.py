@@ -1,7 +1,5 @@
 """A remedy that names an option leads to a command that takes it. The source has the remedies that no test provokes."""
 
-from __future__ import annotations
-
 import ast
 import re
 from functools import cache

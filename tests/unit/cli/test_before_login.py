@@ -1,7 +1,5 @@
 """Arguments that can be validated locally are rejected before the first login."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

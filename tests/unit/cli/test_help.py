@@ -1,7 +1,5 @@
 """The help of every command reads well on a terminal of 80 columns."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """After Ctrl-C, `next:` names `resume` only if there is a run."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from pathlib import Path

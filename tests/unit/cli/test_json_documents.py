@@ -1,7 +1,5 @@
 """Every JSON document that a command prints or writes matches the schema that `schema` prints for it."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

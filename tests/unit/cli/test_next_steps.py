@@ -1,7 +1,5 @@
 """How a suggestion becomes a command. `harness/next_steps.py` checks those that other tests provoke."""
 
-from __future__ import annotations
-
 import ast
 import re
 from dataclasses import replace

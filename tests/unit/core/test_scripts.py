@@ -1,7 +1,5 @@
 """Rendering of host scripts, and selection of the scripts that a plan uses."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Formatting of sizes, durations, name lists and untrusted text."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.text import (

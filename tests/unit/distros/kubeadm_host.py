@@ -1,7 +1,5 @@
 """Build the host facts of a kubeadm master."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.core.hosts.host_facts import HostFacts

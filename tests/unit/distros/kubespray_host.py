@@ -1,7 +1,5 @@
 """Build the host facts of a master that kubespray has set up."""
 
-from __future__ import annotations
-
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.distros import KUBEADM

@@ -1,7 +1,5 @@
 """Build the host facts of a Kublr master."""
 
-from __future__ import annotations
-
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.distros import KUBLR
 from tests.unit.distros.recordings import host, recorded

@@ -1,7 +1,5 @@
 """Build static pod manifests and the facts that report them."""
 
-from __future__ import annotations
-
 MANIFEST_DIR = "/etc/kubernetes/manifests"
 
 

@@ -4,8 +4,6 @@ The hosts were Docker containers with systemd and etcd 3.5.1. `master` queries e
 `master-without-curl` with openssl.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.core.inventory.declared import Paths

@@ -1,7 +1,5 @@
 """Build the host facts of a master whose etcd is a systemd unit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from orchestrator.core.hosts.host_facts import HostFacts

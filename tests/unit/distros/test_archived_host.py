@@ -1,7 +1,5 @@
 """The facts that are predicted from an archive equal those of a host that has the files."""
 
-from __future__ import annotations
-
 import time
 from base64 import b64encode
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The configuration files that each distribution needs to rebuild a master on a new machine."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import MemberFacts

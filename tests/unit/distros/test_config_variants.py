@@ -1,7 +1,5 @@
 """Valid configurations that the lab's hosts do not cover."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Parsing of the facts that hosts of every distribution report."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.network import parse_names, parse_own_addresses, parse_routed_addresses

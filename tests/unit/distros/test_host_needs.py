@@ -1,7 +1,5 @@
 """What kubelet and the static pods will open, and what of it an archive lacks."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.distros.rebuild.host_needs import find_needs

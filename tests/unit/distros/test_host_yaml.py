@@ -1,7 +1,5 @@
 """A small YAML document from a host cannot expand into a large one on the laptop."""
 
-from __future__ import annotations
-
 import tracemalloc
 
 import pytest

@@ -1,7 +1,5 @@
 """kubeadm: reading its manifests, and the steps that move them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """kubeadm with an external etcd, as kubespray sets it up: etcd is a unit, and the control plane runs as static pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Kublr: parsing the facts of its hosts, and the commands that control them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading etcd's configuration from static pod manifests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """`check` tells the truth about layouts that kubespray, kubeasz and kOps leave behind."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

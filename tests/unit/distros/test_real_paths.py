@@ -1,7 +1,5 @@
 """Data behind a symbolic link is planned at its real path."""
 
-from __future__ import annotations
-
 from orchestrator.core.hosts.parse_host import with_real_paths
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.plans.master import build_masters

@@ -1,7 +1,5 @@
 """A certificate that kubelet's settings name, when kubeadm issues new credentials."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.backups.file_tree import FileTree

@@ -1,7 +1,5 @@
 """Identifying the control plane components among static pods, and reporting conflicts between them."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod, manifest_names

@@ -1,7 +1,5 @@
 """etcd as a systemd unit: parsing its configuration, and the commands that control it."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls

@@ -1,7 +1,5 @@
 """After a failure, an attempt finds out whether a newer attempt has taken over."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """When a run may continue without a master, and what happens to the work on that master."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import chain, repeat
 from types import SimpleNamespace

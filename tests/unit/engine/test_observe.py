@@ -1,7 +1,5 @@
 """Evaluating a round of probes: unreachable hosts and clock offsets."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.next_steps import choices_of

@@ -1,7 +1,5 @@
 """Reading the end of a WAL. `tests/integration/templates/test_salvage.py` covers WALs written by real etcd."""
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

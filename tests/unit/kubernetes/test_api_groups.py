@@ -1,7 +1,5 @@
 """Every built-in resource that etcd can store maps to its API group."""
 
-from __future__ import annotations
-
 import json
 
 from orchestrator.adapters.objects.kubernetes_schema import SCHEMA_PATH

@@ -4,8 +4,6 @@
 and `python -m tools.schema` with upstream's.
 """
 
-from __future__ import annotations
-
 import contextlib
 from datetime import UTC, datetime
 

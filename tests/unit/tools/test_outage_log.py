@@ -1,7 +1,5 @@
 """Test the summary of the real lab's probe log: each API server's downtime, and processes that outlived etcd."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

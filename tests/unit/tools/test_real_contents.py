@@ -1,7 +1,5 @@
 """Test how the real lab compares the objects that API servers return."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.real.contents import changes, identity

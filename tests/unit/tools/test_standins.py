@@ -1,7 +1,5 @@
 """The demo's hosts must understand every call that a host script makes, or that the product advises."""
 
-from __future__ import annotations
-
 import ast
 import re
 import runpy

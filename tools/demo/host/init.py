@@ -10,8 +10,6 @@ supply, is gone (``PR_SET_PDEATHSIG``).
 This file imports nothing from the project, so that it can be copied to a host and run there.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import os

@@ -8,8 +8,6 @@ refused (``MaxSessions 10`` in sshd_config(5)). Passwords and sftp are not suppo
 This file imports nothing from the project, so that it can be copied to a host and run there.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import fcntl

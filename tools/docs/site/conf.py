@@ -3,8 +3,6 @@
 The pages stay plain Markdown, so that GitHub can render them. The sidebar is made from docs/README.md.
 """
 
-from __future__ import annotations
-
 import posixpath
 import shutil
 

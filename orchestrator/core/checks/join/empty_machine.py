@@ -1,7 +1,5 @@
 """Checks for a `join` in which kubeadm sets up an empty machine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

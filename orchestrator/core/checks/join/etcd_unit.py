@@ -1,7 +1,5 @@
 """What a host needs before `join` can add its member, where etcd is a systemd unit that the operator installs."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig

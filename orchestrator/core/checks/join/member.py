@@ -4,8 +4,6 @@ The checks find out whether the other members can accept a new member, and wheth
 parameter ``aided`` is true if the distribution's agent replaces the member instead of this program.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.manual import REGROW_BY_RESTORE, RestoreMethod, check_manual_strategy

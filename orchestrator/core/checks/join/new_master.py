@@ -1,7 +1,5 @@
 """Check that an empty machine becomes a master with the settings of its peers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

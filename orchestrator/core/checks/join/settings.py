@@ -1,7 +1,5 @@
 """Check that a joining master can run on the data that it gets from its peers, and that its settings match."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.checks.start import check_can_start

@@ -1,7 +1,5 @@
 """The checks of a rebuild that need only the backup and its secrets archive, so that `rehearse` can run them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.checks.backup_metadata import check_metadata

@@ -1,7 +1,5 @@
 """Check that a machine has whatever the archive's kubelet and static pods need, and the archive does not have."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 

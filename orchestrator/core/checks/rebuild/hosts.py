@@ -1,7 +1,5 @@
 """Decide which hosts `--with-secrets` rebuilds, and check that the archive's files suit those machines."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from orchestrator.core.backups.host_changes import FileState

@@ -1,7 +1,5 @@
 """Checks for rebuilding kubeadm's masters: whether the machines can take their place, and whether clients find them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks.join.empty_machine import OLDEST_MINOR, check_programs

@@ -1,7 +1,5 @@
 """Find recent changes: to files, by a reboot, and to the objects that users have written."""
 
-from __future__ import annotations
-
 import math
 import posixpath
 from collections import Counter

@@ -1,7 +1,5 @@
 """Compare a host with a peer and with its own earlier state, and find invalid files."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Choose what to gather for the evidence."""
 
-from __future__ import annotations
-
 from orchestrator.core.diagnosis.evidence.differences import compare_with_past
 from orchestrator.core.diagnosis.evidence.traces import Traces
 from orchestrator.core.diagnosis.observations.file_states import file_states_query

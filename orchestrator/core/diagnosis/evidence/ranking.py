@@ -1,7 +1,5 @@
 """Choose the most relevant leads, few enough for one screen, and describe them."""
 
-from __future__ import annotations
-
 import math
 import posixpath
 from collections import Counter

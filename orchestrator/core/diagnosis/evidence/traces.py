@@ -1,7 +1,5 @@
 """What is gathered for the evidence, and the leads that are found in it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -9,8 +9,6 @@ A filled cache retries a newly written, unreadable object for 30 seconds, and re
 Source: k8s.io/apiserver pkg/storage/cacher, delegator.go and cacher.go.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace

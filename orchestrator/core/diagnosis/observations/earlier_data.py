@@ -1,7 +1,5 @@
 """The one search for databases, WALs and snapshots on a master, and its parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

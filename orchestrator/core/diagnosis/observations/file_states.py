@@ -1,7 +1,5 @@
 """The query for the state and age of the control plane's files, and its parser."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The query for the health of a control plane host, apart from its etcd member, and its parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

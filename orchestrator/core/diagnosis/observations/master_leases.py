@@ -4,8 +4,6 @@ Each API server writes its address there every 10 s, with a lease of 15 s, and t
 addresses of all keys (Kubernetes, pkg/controlplane/reconcilers/lease.go). A tool that copies keys can lose the lease.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass

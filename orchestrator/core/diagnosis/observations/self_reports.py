@@ -1,7 +1,5 @@
 """What Kubernetes reports of its own control plane: the state of its static pods, and of its APIServices."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The query that extracts a master's mirror pods from its member's files, and its parser."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """The query that finds out why a component does not work on a host, and its parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What is known about an empty machine that kubeadm will set up as a master, and the members that it replaces."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Source: Kubernetes documentation, "Well-Known Labels, Annotations and Taints".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

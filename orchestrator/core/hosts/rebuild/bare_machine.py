@@ -1,7 +1,5 @@
 """What a machine offers to the kubelet and the static pods of an archive, as `observe/machine.sh` reports it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

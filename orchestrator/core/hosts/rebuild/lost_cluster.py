@@ -1,7 +1,5 @@
 """What an archive and a snapshot record about kubeadm's lost masters, and what is known about their replacements."""
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The paths that kubelet and the static pods will open on a rebuilt host."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

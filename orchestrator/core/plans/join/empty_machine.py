@@ -7,8 +7,6 @@ A resumed run repeats `kubeadm join` on top of what the last attempt has left. I
 may already vote, and in a cluster of two the quorum depends on it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from dataclasses import dataclass, field

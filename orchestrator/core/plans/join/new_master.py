@@ -1,7 +1,5 @@
 """Decide how kubeadm configures an empty machine."""
 
-from __future__ import annotations
-
 import json
 
 from orchestrator.core.hosts.join.kubeadm import Replacement, api_server_flags, bound_addresses, runtime_socket

@@ -5,8 +5,6 @@ it to. Otherwise the plan removes the member, sets its data aside, adds it again
 ``rejoin.py``). Only the joining member's own data is discarded, and the other members have a copy of that data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

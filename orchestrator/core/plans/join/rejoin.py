@@ -9,8 +9,6 @@ that empty cluster. So a temporary etcd process joins first, while the real serv
 leaves a WAL, and etcd ignores those settings once it has a WAL (etcd 3.5, server/etcdserver/bootstrap.go).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The plan that unlocks a `join` of an empty machine. Unless its member votes, the machine ends up empty again."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core import timeouts

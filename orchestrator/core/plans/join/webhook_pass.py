@@ -10,8 +10,6 @@ are still checked, or refused. Before Kubernetes 1.28 there are no match conditi
 Conversion webhooks are never touched: without one, the API server would store objects in the wrong version.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -11,8 +11,6 @@ These objects refer to the old masters (kubeadm 1.34, app/phases and app/util/co
 The steps change them through the API, because any of them may be encrypted in the snapshot.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

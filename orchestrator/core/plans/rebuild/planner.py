@@ -4,8 +4,6 @@ The restore is planned from the facts that these hosts will have. Their files ar
 installed only in the commit phase. By then every unit is down and held, so nothing can start etcd without its data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

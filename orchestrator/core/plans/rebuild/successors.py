@@ -1,7 +1,5 @@
 """Decide which machine takes the place of which lost master."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain, cycle
 

@@ -4,8 +4,6 @@ A rebuilt host could not start its control plane before the run. An undo therefo
 starts nothing there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 An abort undoes what the run has changed. An unlock releases the hosts of a run that has not stopped anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from orchestrator.core import timeouts

@@ -1,7 +1,5 @@
 """The plan of a rollback through an edited copy: a restore of the set-aside data, under the name of a rollback."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.model.check_name import Check

@@ -3,8 +3,6 @@
 This includes the old etcd data that the run has kept for a rollback.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace

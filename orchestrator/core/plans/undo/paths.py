@@ -1,7 +1,5 @@
 """The paths of etcd's data for an undo, which must be those that its target run has used."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ restore (stopping services, starting API servers, restarting workers) come from 
 run id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from orchestrator.core import timeouts

@@ -3,8 +3,6 @@
 But if the old data came from an earlier restore, it may have parked pods. The rollback releases those.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 "The run" is the restore that is rolled back. It has kept the old data under another name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.check_name import Check

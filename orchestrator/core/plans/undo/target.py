@@ -4,8 +4,6 @@ An undo (abort, rollback, finish or unlock) is a run of its own, and its target 
 cleans up. The old data is what etcd had before the target run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 It comes from the times of the files. Reading their entries would send Secrets through sudo, only for a sentence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The JSON documents of the backup commands. The `schema` command derives their JSON Schemas from these types."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

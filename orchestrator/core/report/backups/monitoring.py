@@ -1,7 +1,5 @@
 """The status of scheduled backups as a Nagios check and as Prometheus metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The result of a rehearsal (a trial restore into a temporary etcd), as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """The results of `backup` and its subcommands, and of `salvage`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 

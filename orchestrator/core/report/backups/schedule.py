@@ -1,7 +1,5 @@
 """The preview of `backup schedule`: what will run, when and where, and what changes."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 
 from orchestrator.core.backups.installed import read_settings

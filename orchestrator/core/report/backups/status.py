@@ -1,7 +1,5 @@
 """The result of `backup status`. ``monitoring`` formats it for Nagios and Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The result of `snapshot verify`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from orchestrator.core.backups.inspection import verification_json

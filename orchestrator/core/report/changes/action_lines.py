@@ -1,7 +1,5 @@
 """The list of actions as text. It fits 80 columns, except that a name, a path or a command is never broken."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Describe the actions in a WAL, each with its undo. A Secret's values appear only on request."""
 
-from __future__ import annotations
-
 import difflib
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Find the tools that rewrite the same fields at a steady pace, such as a heartbeat in a ConfigMap."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Sequence
 from itertools import pairwise
 from statistics import median

@@ -1,7 +1,5 @@
 """The changes in a WAL, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """A cluster's state, as a table and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.diagnosis.advice import Diagnosis

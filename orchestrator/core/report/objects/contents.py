@@ -1,7 +1,5 @@
 """The Kubernetes objects in a snapshot, and the differences between two snapshots, as text and as JSON."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

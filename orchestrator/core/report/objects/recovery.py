@@ -3,8 +3,6 @@
 The output, text or JSON, lists objects and fields. Only an undo shows values, and never those of a Secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby

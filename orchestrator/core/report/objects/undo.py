@@ -1,7 +1,5 @@
 """What an undo adds to the report of a recovery: the fields that it reverts, and the writes that it skips."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Sentences about what a restore does to the applications, and about what it changes to protect them."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Collection, Sequence

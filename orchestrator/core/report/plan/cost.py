@@ -3,8 +3,6 @@
 `adapters/screen` draws these lines and rows.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.cost import (

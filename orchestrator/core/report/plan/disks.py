@@ -1,7 +1,5 @@
 """Sentences about moved disks, and the commands that repair what the run could not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.health.result import ApplicationHealth

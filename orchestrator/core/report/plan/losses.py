@@ -3,8 +3,6 @@
 The input is the restore's cost, which lists the Kubernetes objects that have changed since the snapshot.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from orchestrator.core.model.cost import ATTACHMENTS, VOLUMES, ChangeKind, Cost, ResourceCost

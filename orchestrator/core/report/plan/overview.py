@@ -4,8 +4,6 @@ Everything shown is derived from the plan itself, so the description matches wha
 data from before the run, which each master renames and keeps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

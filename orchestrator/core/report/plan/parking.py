@@ -1,7 +1,5 @@
 """Sentences about parked pods, and the command that releases one."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

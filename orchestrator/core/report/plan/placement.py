@@ -1,7 +1,5 @@
 """Sentences about the Nodes and pods that stay where they are. There may be thousands, so each kind has one line."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.model.applications import WriteKind

@@ -1,7 +1,5 @@
 """The commands that give pods new addresses, without taking a whole workload down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.model.applications import Applications, Effect, EffectKind

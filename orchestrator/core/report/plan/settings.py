@@ -1,7 +1,5 @@
 """The lines of a plan and a result that say how the settings relate to the snapshot's."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.settings import Aspect, Difference, Origin, PlannedSettings
 from orchestrator.core.report.output import Lines
 from orchestrator.core.settings.describe import ORIGIN_PHRASES, describe_difference

@@ -1,7 +1,5 @@
 """Lines and table rows that describe the steps and probes of a plan, and the exact commands that they run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

@@ -6,8 +6,6 @@ result on the host as it does under the orchestrator. Therefore `status`, `resum
 hosts where an operator typed the steps.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import math

@@ -4,8 +4,6 @@ The commands are short, such as `./step NAME` and `./check NAME`. The module `fi
 behind them.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ The commands must work without the orchestrator, which alone can fetch, decrypt,
 that exists nowhere in its final form is saved beside the runbook.
 """
 
-from __future__ import annotations
-
 import posixpath
 
 from orchestrator.core.model.plan import Plan, Push

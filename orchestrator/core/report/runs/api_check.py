@@ -1,7 +1,5 @@
 """Format the result of checking the API servers after a restore or a rollback."""
 
-from __future__ import annotations
-
 from orchestrator.core.report.output import Lines
 from orchestrator.core.text import join_names, pluralize, truncate_list
 from orchestrator.core.verification.api_check import ApiCheckResult

@@ -1,7 +1,5 @@
 """Text and JSON that list the control plane components that are still stopped after a run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.model.component import Component

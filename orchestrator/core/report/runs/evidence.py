@@ -1,7 +1,5 @@
 """Lines and table rows that show what a restored cluster contains. `adapters/screen` draws the tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from orchestrator.core.model.restored_state import RestoredState

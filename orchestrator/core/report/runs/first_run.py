@@ -1,7 +1,5 @@
 """The result of a `backup schedule` that has installed new jobs, and has run them once."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from orchestrator.core.backups.first_jobs import JobResult

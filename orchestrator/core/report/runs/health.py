@@ -1,7 +1,5 @@
 """Sentences about whether the applications are ready after a restore or a rollback."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The history of a cluster's runs (executions of plans), as a table and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal

@@ -5,8 +5,6 @@ A rehearsal is a trial restore into a temporary etcd.
 The HTML page is a single file without scripts, fonts or links. Jinja escapes all text that came from the hosts.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The summary that is printed at the end of a run. `adapters/screen` draws it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The status of a run as text: a one-sentence summary, the commands to run next, and who has locked the hosts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal

@@ -4,8 +4,6 @@ The report is written at the end of every attempt and covers all attempts. It is
 and the run's result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Literal

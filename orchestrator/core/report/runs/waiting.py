@@ -1,7 +1,5 @@
 """The error of a run whose data is right, but after which something waits for the operator."""
 
-from __future__ import annotations
-
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases
 from orchestrator.core.leaders.wording import first_release_step

@@ -1,7 +1,5 @@
 """What `status` and a result say about the workers and their pods."""
 
-from __future__ import annotations
-
 from orchestrator.core.checks.cluster import rejoin_advice
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import Plan, PlanKind

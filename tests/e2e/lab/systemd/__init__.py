@@ -4,8 +4,6 @@ The second master has a configuration file and a separate mount for the WAL. The
 does. The API servers are stand-in units on the masters or on separate hosts, each next to a scheduler unit.
 """
 
-from __future__ import annotations
-
 import subprocess
 import tarfile
 from dataclasses import dataclass

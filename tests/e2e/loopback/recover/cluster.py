@@ -1,7 +1,5 @@
 """Change and compare the objects of the shared cluster, and run the product against it."""
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Objects that two people edit, and what belongs together in them. This is stated apart from any schema."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import product
 from random import Random

@@ -1,7 +1,5 @@
 """One control plane for all tests of `recover`. After a failure, the next test gets a new one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 

@@ -1,7 +1,5 @@
 """`recover` against a real API server: a deleted namespace is recreated, and nothing else changes."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A kubeconfig that does not work is reported with kubectl's reason."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

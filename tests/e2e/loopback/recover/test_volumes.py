@@ -1,7 +1,5 @@
 """What `recover` writes goes on working."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A master cannot be stopped, so its old etcd, API server and controllers run while the others are restored."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 SEED chooses the damage.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

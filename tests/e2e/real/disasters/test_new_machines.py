@@ -1,7 +1,5 @@
 """All masters are destroyed, and the uploaded copy alone rebuilds them on machines with other names and addresses."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

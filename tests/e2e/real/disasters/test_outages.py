@@ -1,7 +1,5 @@
 """Three masters break in many ways, and an operator does only what `check` prints. No write may be lost."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Masters are rebuilt from a bare snapshot: with the operator's own tar, after a second init, and without any keys."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Generate from a seed what happens between a backup and its restore."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

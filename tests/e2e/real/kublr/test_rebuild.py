@@ -1,7 +1,5 @@
 """All masters are gone, and new machines have their names and addresses."""
 
-from __future__ import annotations
-
 import shlex
 
 from harness.commands import each

@@ -9,8 +9,6 @@ verdict must not be "fine". No verdict may replace data, because no fault touche
 than a tenth of the faults that did harm were missed, and leaves the cluster running.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Generate a fault from a seed and the masters' files. Nothing here knows which faults do harm."""
 
-from __future__ import annotations
-
 import re
 import string
 from collections.abc import Mapping

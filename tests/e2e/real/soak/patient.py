@@ -1,7 +1,5 @@
 """Break and heal the cluster, and judge without the product whether it suffers."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Upgrade the control plane with `kubeadm upgrade`, one master after another. The kubelets keep their version."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

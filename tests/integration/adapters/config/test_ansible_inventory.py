@@ -1,7 +1,5 @@
 """`init --from` reads an Ansible inventory as `ansible-inventory` does."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

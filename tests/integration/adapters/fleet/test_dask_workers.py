@@ -1,7 +1,5 @@
 """Objects pickled by a scheduler or a worker are never loaded."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

@@ -1,7 +1,5 @@
 """Tasks in real child processes: results, crashes, timeouts and cancellation."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

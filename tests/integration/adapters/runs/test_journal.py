@@ -1,7 +1,5 @@
 """The laptop's journal holds complete lines in order and is readable only by its owner."""
 
-from __future__ import annotations
-
 import resource
 import signal
 import subprocess

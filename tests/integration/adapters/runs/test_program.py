@@ -1,7 +1,5 @@
 """Running real executables on the laptop, and reporting how they exit."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

@@ -1,7 +1,5 @@
 """The hosts' own gzip and zstd read a series of frames as one stream, whether compressed or stored uncompressed."""
 
-from __future__ import annotations
-
 import random
 import subprocess
 

@@ -1,7 +1,5 @@
 """Backups encrypted to age and SSH keys. No error message may reveal the content of a key file."""
 
-from __future__ import annotations
-
 import errno
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Archives of hosts' files are compatible with `tar` in both directions."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import tarfile

@@ -1,7 +1,5 @@
 """Snapshots that are compressed or inside an archive."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import hashlib

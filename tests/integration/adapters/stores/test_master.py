@@ -1,7 +1,5 @@
 """A checksum file on a master counts as absent only if it does not exist."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

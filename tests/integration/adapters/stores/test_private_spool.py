@@ -1,7 +1,5 @@
 """Only its owner can access the directory that holds a snapshot in transit."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

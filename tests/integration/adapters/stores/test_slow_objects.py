@@ -1,7 +1,5 @@
 """Transfers to and from an object store over a connection that is slow, stalls or drops, and under bucket policies."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """The spool, a private directory for incoming files, is removed when its command exits or is killed."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

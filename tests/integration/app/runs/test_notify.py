@@ -1,7 +1,5 @@
 """The operator's executable and URLs are notified when a run ends. A failed notification does not fail the run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer

@@ -1,7 +1,5 @@
 """Loading a fleet file: its inventories and their backup policies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Writing YAML that kubectl reads correctly. `tests/e2e/loopback/test_decoding.py` checks this with kubectl."""
 
-from __future__ import annotations
-
 import pytest
 import yaml
 

@@ -1,7 +1,5 @@
 """A live screen that writes into memory."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

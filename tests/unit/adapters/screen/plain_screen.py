@@ -1,7 +1,5 @@
 """A plain screen that writes into memory."""
 
-from __future__ import annotations
-
 import io
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The live display of a run, rendered into memory, and the choice of reporter for a stream."""
 
-from __future__ import annotations
-
 import io
 import re
 import sys

@@ -1,7 +1,5 @@
 """Progress as plain lines, with a clock that the test advances."""
 
-from __future__ import annotations
-
 import io
 import time
 

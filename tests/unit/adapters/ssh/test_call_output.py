@@ -1,7 +1,5 @@
 """A call's output ends at its mark, wherever the network cuts the stream."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

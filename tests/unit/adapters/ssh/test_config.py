@@ -1,7 +1,5 @@
 """The built-in ssh_config parser on invalid lines, and the arguments that asyncssh gets."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import asyncssh

@@ -1,7 +1,5 @@
 """Connection errors are described in plain words."""
 
-from __future__ import annotations
-
 import errno
 import socket
 from typing import cast

@@ -1,7 +1,5 @@
 """known_hosts files are read in the encodings and line endings that editors produce."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Who gets a login slot when, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """A sudo password is tried on one host before it is sent to the others."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Connecting to hundreds of hosts: concurrency, ordering and time to close, on a fake network in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Backups in a local directory are stored atomically, private to their owner, and told apart from other files."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import AsyncIterator

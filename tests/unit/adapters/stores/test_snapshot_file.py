@@ -1,7 +1,5 @@
 """Errors when opening a local snapshot file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

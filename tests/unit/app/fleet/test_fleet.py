@@ -1,7 +1,5 @@
 """Building the tasks of a fleet, and handling the results of remote workers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`--at end` is recommended where the operator decides, but only if the quorum is lost."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A restore refuses a damaged snapshot before it queries any host."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from pathlib import Path
 from unittest.mock import MagicMock

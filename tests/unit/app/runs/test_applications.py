@@ -1,7 +1,5 @@
 """The wait for the applications, against a scripted API server and in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """A reachable master can be left out of an open run only if it has lost its data."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.plans.leave_out import leave_out

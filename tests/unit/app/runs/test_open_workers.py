@@ -1,7 +1,5 @@
 """`status` connects to the workers, possibly hundreds, only if the run may have reached them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import cast

@@ -1,7 +1,5 @@
 """A plan read from hosts is validated in full, unless this laptop's journal shows that it has run the plan."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Where a resumed run finds its snapshot when the file on this laptop is gone."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from typing import cast

@@ -1,7 +1,5 @@
 """The API servers are polled until they are healthy or the timeout expires."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import dataclass, field, replace

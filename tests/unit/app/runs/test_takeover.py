@@ -1,7 +1,5 @@
 """The wait for a stale heartbeat is bounded, whatever the masters report."""
 
-from __future__ import annotations
-
 from typing import cast
 
 import pytest

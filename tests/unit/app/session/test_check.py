@@ -1,7 +1,5 @@
 """`check` reports its findings for reachable hosts even if others are unreachable."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import cast
 

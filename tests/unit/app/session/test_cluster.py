@@ -1,7 +1,5 @@
 """Which hosts a command connects to."""
 
-from __future__ import annotations
-
 import asyncssh  # noqa: F401 - its import starts a process, which a running unit test must not
 import pytest
 

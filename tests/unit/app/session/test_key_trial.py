@@ -1,7 +1,5 @@
 """Keys are tried on stored objects as an API server would try them, whatever their names say."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.adapters.objects.at_rest import parse_keys

@@ -1,7 +1,5 @@
 """Which typed answers serve more than one login."""
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

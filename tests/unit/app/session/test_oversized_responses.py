@@ -1,7 +1,5 @@
 """A response that is too expensive to parse fails only the host that sent it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from hashlib import sha256

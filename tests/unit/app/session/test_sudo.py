@@ -1,7 +1,5 @@
 """A password comes from a real terminal, or from a file that only its owner can read."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pty

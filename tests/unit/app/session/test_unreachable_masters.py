@@ -1,7 +1,5 @@
 """An unreachable master blocks `backup schedule`, but not `backup` or `salvage`. All three report it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import cast

@@ -1,7 +1,5 @@
 """A `.sha256` file beside a snapshot is verified, whichever tool and system wrote it."""
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Backups in subdirectories are found, no cluster is guessed, and whatever is skipped is reported."""
 
-from __future__ import annotations
-
 import gzip
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Backup names, retention, selection of the latest backup, and the choice of the source member."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Comparison of the snapshots of all masters, and the description of what was compared."""
 
-from __future__ import annotations
-
 from orchestrator.core.backups.consistency import (
     ComparisonPoint,
     SnapshotDigest,

@@ -1,7 +1,5 @@
 """Comparison of an archive with the files that its masters report."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """The paths that an archive of host files may contain, and the archive's summary lines."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.backups.host_files import FileKind, HostFile, StoredArchive, find_unsafe_paths

@@ -1,7 +1,5 @@
 """Parsing, formatting and validation of backup locations."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.backups.locations import (

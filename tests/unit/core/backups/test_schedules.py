@@ -1,7 +1,5 @@
 """Scheduled backups: their timing, their files on the masters, and their status."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from typing import Any

@@ -1,7 +1,5 @@
 """The WAL archive: recoverable windows, gaps, the archiver's health, and how the commands report them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Backup metadata is compared with the snapshot and with the masters' current files."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

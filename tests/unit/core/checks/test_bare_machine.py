@@ -1,7 +1,5 @@
 """Whether a machine suits the kubelet and the static pods of an archive."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Whether a restore bumps the revision: on all masters, or on none."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Each check in isolation: when it fires, whether it can be overridden, and how a blocker stops the command."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

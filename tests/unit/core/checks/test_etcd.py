@@ -1,7 +1,5 @@
 """Compatibility of the snapshot with each master's etcd. Every finding names the host and a remedy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Checks of the API servers' etcd settings: endpoints, prefixes and per-resource overrides."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints

@@ -1,7 +1,5 @@
 """Detection of etcd clients outside the inventory, from leases, connections and the snapshot."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

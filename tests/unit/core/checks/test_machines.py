@@ -1,7 +1,5 @@
 """Warnings for a snapshot that was taken on other machines."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.checks.snapshot import check_other_machines

@@ -1,7 +1,5 @@
 """A kubelet or container runtime that is down, masked or hung is reported with the command that fixes it."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Findings about members that are down, and about the quorum."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core.checks.preflight import check_all

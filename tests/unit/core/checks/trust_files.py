@@ -1,7 +1,5 @@
 """Give hosts certificates and keys."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from orchestrator.core.hosts.host_facts import ApiServerFacts, HostFacts

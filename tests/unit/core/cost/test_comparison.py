@@ -1,7 +1,5 @@
 """Comparison of the live keys with the snapshot's keys."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

@@ -1,7 +1,5 @@
 """What `check` advises if no master has its settings."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.next_steps import render_after

@@ -1,7 +1,5 @@
 """Discovery of a cluster's hosts from one master."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

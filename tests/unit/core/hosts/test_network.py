@@ -1,7 +1,5 @@
 """Peer addresses, missing hosts file entries, and patterns for listening sockets."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

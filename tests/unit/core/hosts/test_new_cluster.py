@@ -1,7 +1,5 @@
 """A member that started a new, empty cluster on an empty disk does not represent the other members."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

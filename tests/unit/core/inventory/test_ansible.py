@@ -1,7 +1,5 @@
 """Conversion of Ansible inventories."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The usual names of Ansible groups are recognised. For any other name, the offered commands work."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

@@ -1,7 +1,5 @@
 """Host files of other tools: detecting their kind and reading their hosts."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The file that `init` writes loads as an inventory of the discovered hosts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A large cluster's plan is stored packed, and is read unchanged."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

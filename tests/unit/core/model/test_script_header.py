@@ -1,7 +1,5 @@
 """Parsing a script's header, and passing its named values to the shell."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.call import Script

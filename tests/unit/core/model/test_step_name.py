@@ -1,7 +1,5 @@
 """Parsing step names, and checking that plans use only the names in `StepName`."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

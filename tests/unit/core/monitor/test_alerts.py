@@ -1,7 +1,5 @@
 """The alert rules and the dashboard in docs/monitoring use only metrics and labels that the program exports."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

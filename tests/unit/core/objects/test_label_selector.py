@@ -1,7 +1,5 @@
 """Label selectors behave as they do in kubectl."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Recovery of individual objects into a live cluster."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Resolving resource names, and cleaning objects for `kubectl apply`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Objects that are stored in an API version that the cluster does not serve."""
 
-from __future__ import annotations
-
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.served_versions import convert_crd_to_v1, served_version
 

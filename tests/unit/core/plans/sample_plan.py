@@ -1,7 +1,5 @@
 """Sample restore plans; the one with three masters is stored as a golden file."""
 
-from __future__ import annotations
-
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.plan import Plan
 from tests.support.builders import inventory, masters, plan

@@ -1,7 +1,5 @@
 """The estimate of a reboot follows the workers' last boots, and a long restart comes with advice."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts, MachineFacts

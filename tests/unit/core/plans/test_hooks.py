@@ -1,7 +1,5 @@
 """Persistent volume hooks: planning, undo, markers, and the advice after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

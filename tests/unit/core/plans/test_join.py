@@ -1,7 +1,5 @@
 """Replacing one failed member with `join`: the preflight checks and the plan."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

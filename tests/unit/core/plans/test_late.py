@@ -1,7 +1,5 @@
 """The first phase in which a quorum may continue without a late master."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """When a restore releases the controllers' Leases. `test_undo` has the cases of abort and rollback."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.etcd_tools import parse_tools

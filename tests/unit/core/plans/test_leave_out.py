@@ -1,7 +1,5 @@
 """Continuing without a permanently lost master: checks, plans and reports."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.next_steps import render_after

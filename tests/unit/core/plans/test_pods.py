@@ -1,7 +1,5 @@
 """What a plan does about pods, and what it tells the operator."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

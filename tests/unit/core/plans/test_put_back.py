@@ -1,7 +1,5 @@
 """The `put-back` plan, which restores the masters' files, and its result."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.next_steps import render_after

@@ -1,7 +1,5 @@
 """The plan of `restore --with-secrets`, and of its undos."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

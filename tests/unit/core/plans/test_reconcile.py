@@ -1,7 +1,5 @@
 """Reconciling the hosts' reports of a run, so that no single host decides."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.host_facts import RunLock

@@ -1,7 +1,5 @@
 """Restore plans: serialization, invariants, workers and estimates."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

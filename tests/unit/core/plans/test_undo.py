@@ -1,7 +1,5 @@
 """Plans for abort, rollback, finish and unlock: refusals, phase order and invariants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Judging whether an API server can read the objects of a snapshot."""
 
-from __future__ import annotations
-
 import contextlib
 
 from hypothesis import given

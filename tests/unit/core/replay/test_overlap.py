@@ -1,7 +1,5 @@
 """A WAL with the ids and the term of a snapshot is replayed only if its entries can have made that snapshot."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A restore with the old cluster token repeats the ids, and its short WAL soon reaches the snapshot's index."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import wal

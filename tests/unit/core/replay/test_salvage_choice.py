@@ -1,7 +1,5 @@
 """Which state `salvage` takes, in whichever order the states were found."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations
 

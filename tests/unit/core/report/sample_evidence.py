@@ -1,7 +1,5 @@
 """Sample evidence of what a restored cluster contains."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.verification.evidence import Evidence, KeyStatistics, MemberEvidence
 from tests.support import builders

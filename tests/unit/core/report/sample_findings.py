@@ -1,7 +1,5 @@
 """Sample findings of the preflight checks."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.finding import Finding, Severity
 
 HOSTS = ("master-1", "master-2", "master-3", "worker-1", "worker-2")

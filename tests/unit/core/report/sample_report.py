@@ -1,7 +1,5 @@
 """A sample run report."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.report.runs.result import CompletedRun

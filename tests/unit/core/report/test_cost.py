@@ -1,7 +1,5 @@
 """Text and JSON output of the data that a restore loses."""
 
-from __future__ import annotations
-
 import json
 import re
 

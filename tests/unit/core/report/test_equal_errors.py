@@ -1,7 +1,5 @@
 """An error that several hosts share is shown once."""
 
-from __future__ import annotations
-
 from orchestrator.core.checks.hosts import unreachable_host_findings
 from orchestrator.core.report.findings import group_findings
 from orchestrator.core.text import group_reasons

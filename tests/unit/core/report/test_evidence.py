@@ -1,7 +1,5 @@
 """Text and JSON output of what a restored cluster contains."""
 
-from __future__ import annotations
-
 import json
 
 from orchestrator.adapters.screen.result_tables import print_evidence

@@ -1,7 +1,5 @@
 """Output of findings and errors."""
 
-from __future__ import annotations
-
 from orchestrator.adapters.screen.check_tables import print_check
 from orchestrator.adapters.screen.errors import print_error
 from orchestrator.errors import RefusedError, UsageError

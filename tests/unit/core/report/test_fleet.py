@@ -1,7 +1,5 @@
 """Fleet results as a table and as JUnit XML."""
 
-from __future__ import annotations
-
 from xml.etree import ElementTree as Xml
 
 from orchestrator.adapters.screen.backup_tables import print_fleet

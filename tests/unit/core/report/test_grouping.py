@@ -1,7 +1,5 @@
 """Output about 200 workers is grouped so that it fits on a screen and still names hosts."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness.next_steps import render_after

@@ -1,7 +1,5 @@
 """`init` names the choices that it has written to the inventory."""
 
-from __future__ import annotations
-
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.inventory.draft import Draft, DraftHost, render_draft
 from orchestrator.core.inventory.values import parse_login

@@ -1,7 +1,5 @@
 """Text output of the differences between snapshots' objects."""
 
-from __future__ import annotations
-
 from orchestrator.core.model.cost import Changes, ResourceCost
 from orchestrator.core.objects.differences import FieldChange
 from orchestrator.core.report.objects.contents import ChangedObject, change_lines

@@ -1,7 +1,5 @@
 """The run report and its HTML and Markdown pages."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Properties of every printed plan. `test_screens.py` compares complete screens."""
 
-from __future__ import annotations
-
 import io
 import re
 from dataclasses import replace

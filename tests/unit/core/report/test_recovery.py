@@ -1,7 +1,5 @@
 """Text and JSON output of an object recovery."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from harness.next_steps import render_after

@@ -1,7 +1,5 @@
 """Text and JSON output of a run's result and status."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """The summary of `status` in each phase: progress, what is down, and the operator's choices."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.hosts.host_facts import RunLock

@@ -1,7 +1,5 @@
 """Golden files of the main screens at 80 columns."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What to suggest after a rolling restart has left a worker untouched."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.check_name import Check

@@ -1,7 +1,5 @@
 """Identifying late masters, and the phase at which a run resumes for them."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.outcome import ActionRecord, ActionState

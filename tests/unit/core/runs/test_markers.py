@@ -1,7 +1,5 @@
 """Parsing the output of the shell functions that manage markers on hosts."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, SettleResult

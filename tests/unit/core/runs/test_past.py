@@ -1,7 +1,5 @@
 """The history of runs, which offers only the commands that are still possible."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Deriving a run's progress from the hosts' markers, and mapping failures to errors."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.call import Exec

@@ -1,7 +1,5 @@
 """A run's outage and step times across attempts, from the journal or from the hosts' markers alone."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from orchestrator.core.inventory.declared import Volumes

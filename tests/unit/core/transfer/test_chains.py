@@ -1,7 +1,5 @@
 """Planning the chains in which masters forward a file, initially and after an interruption."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

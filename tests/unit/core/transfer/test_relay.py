@@ -1,7 +1,5 @@
 """Deciding which masters can forward a file to each other."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

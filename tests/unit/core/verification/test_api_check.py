@@ -1,7 +1,5 @@
 """The check that the API servers serve the restored cluster, and its report."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """How each evaluator turns the hosts' output into a verdict."""
 
-from __future__ import annotations
-
 import base64
 import json
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Explaining why a member does not respond. The samples are real log lines of etcd 3.5 and 3.4."""
 
-from __future__ import annotations
-
 import pytest
 
 from orchestrator.core.model.call import Exec

@@ -1,7 +1,5 @@
 """Comparing the HashKV responses of several members."""
 
-from __future__ import annotations
-
 import json
 
 from orchestrator.core.model.outcome import ProbeAnswer

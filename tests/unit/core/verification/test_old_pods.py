@@ -1,7 +1,5 @@
 """Finding and reporting pods that have stale watches after a restore without a revision bump."""
 
-from __future__ import annotations
-
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.runs.served import old_pods_error

@@ -1,7 +1,5 @@
 """Verifying that a member was restored: which output is accepted and, above all, which is rejected."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any
