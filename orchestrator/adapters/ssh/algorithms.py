@@ -1,7 +1,7 @@
 """Explains a login that failed because the two sides share no algorithm.
 
 asyncssh's error does not tell: sshd hangs up right after its offer, and asyncssh reports whichever it handles first.
-Before 2.25, it does not compare the host key algorithms at all. So the two offers are compared here.
+So the two offers are compared here.
 """
 
 import asyncssh

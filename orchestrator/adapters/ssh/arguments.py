@@ -6,7 +6,6 @@ from typing import Any
 import asyncssh
 
 from orchestrator.adapters.ssh.config import ADDRESS_FAMILIES, HostSettings
-from orchestrator.etcd.versions import minor_version
 
 _CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
 """The cipher preference. The leading `^` puts AES-GCM before the other default ciphers.
@@ -14,10 +13,6 @@ _CIPHERS = "^aes256-gcm@openssh.com,aes128-gcm@openssh.com"
 AES-GCM takes one OpenSSL call per packet, while ChaCha20, asyncssh's first choice, takes four. On an idle machine,
 sending 1 GiB with AES-GCM costs the client 3.2 s of CPU time instead of 7.6 s, and sshd 1.5 s instead of 3.6 s.
 """
-
-_ASYNCSSH_VERSION = minor_version(asyncssh.__version__) or ()
-CA_ARGUMENT = "ca_signature_algs" if _ASYNCSSH_VERSION >= (2, 25) else "signature_algs"
-"""The argument to which asyncssh itself maps CASignatureAlgorithms."""
 
 
 def connect_arguments(settings: HostSettings) -> dict[str, Any]:
@@ -38,7 +33,8 @@ def connect_arguments(settings: HostSettings) -> dict[str, Any]:
         "encryption_algs": supported_algorithms("encryption_algs", settings.ciphers or _CIPHERS),
         "kex_algs": supported_algorithms("kex_algs", settings.kex_algorithms),
         "mac_algs": supported_algorithms("mac_algs", settings.macs),
-        CA_ARGUMENT: supported_algorithms(CA_ARGUMENT, settings.ca_signature_algorithms),
+        "ca_signature_algs": supported_algorithms("ca_signature_algs", settings.ca_signature_algorithms),
+        "pubkey_signature_algs": supported_algorithms("pubkey_signature_algs", settings.pubkey_accepted_algorithms),
         **{name: limit for name, limit in limits if limit.lower() not in ("0", "default")},
         "client_host_keysign": settings.enable_ssh_keysign,
         "gss_auth": settings.gssapi_authentication,

@@ -57,6 +57,7 @@ class HostSettings:
     host_key_algorithms: str = ""
     kex_algorithms: str = ""
     macs: str = ""
+    pubkey_accepted_algorithms: str = ""
     rekey_limit: tuple[str, ...] = ()
 
     certificate_file: tuple[str, ...] = ()
@@ -82,6 +83,7 @@ class HostSettings:
 
 _FIELDS = {field.name.replace("_", ""): field for field in fields(HostSettings)}
 _FIELDS["challengeresponseauthentication"] = _FIELDS["kbdinteractiveauthentication"]
+_FIELDS["pubkeyacceptedkeytypes"] = _FIELDS["pubkeyacceptedalgorithms"]
 
 
 class SettingsBuilder:

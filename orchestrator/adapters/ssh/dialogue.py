@@ -40,6 +40,7 @@ class LoginDialogue(HostKeyCheck):
         self.state = LoginState(endpoint.settings.user, key_sufficed)
         self.stage = LoginStage.DIALING
         self.on_greeting: Callable[[], None] = lambda: None
+        self.offered_keys: Sequence[asyncssh.SSHKeyPair] = ()
         self._scope = scope
         self._password_trial = contextlib.AsyncExitStack()
         self._challenges = 0
@@ -106,6 +107,17 @@ class LoginDialogue(HostKeyCheck):
             raise WrongPasswordError(Failure.UNREACHABLE, f"{label}: {refusal}") from error
         error_class = WrongPasswordError if self.state.password else SshError
         raise error_class(Failure.LOGIN, f"{label}: login refused: {refusal}") from error
+
+    def begin_auth(self, username: str) -> None:
+        """Treat a host that announces no signature algorithms (RFC 8308) as `ssh` does: it knows RSA only with SHA-1.
+
+        asyncssh would try only SHA-2. PubkeyAcceptedAlgorithms still decides whether SHA-1 is allowed.
+        """
+        if getattr(self.connection, "_server_sig_algs", True):  # asyncssh has no public way to read them
+            return
+        for key in self.offered_keys:
+            if b"ssh-rsa" in key.sig_algorithms:
+                key.sig_algorithms = (b"ssh-rsa",)
 
     def public_key_auth_requested(self) -> None:
         """Record that all keys have been offered, and that the host would take another."""

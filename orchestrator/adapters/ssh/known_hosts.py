@@ -98,7 +98,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         """Return no trusted keys, no trusted CA keys, and the revoked keys, for asyncssh's ``known_hosts`` argument.
 
         asyncssh then asks the two methods below about every key that is not revoked. If it knew the trusted keys, it
-        would from 2.25 on request only their types, whatever ``algorithms`` says.
+        would request only their types, whatever ``algorithms`` says.
         """
         return [], [], self.known_hosts.match(host, addr, port)[2]
 
@@ -224,41 +224,29 @@ def _route(endpoint: Endpoint) -> SshRoute:
     )
 
 
-class _Entries:
-    """asyncssh's list of known hosts, which gets a hashed line only once a login has asked for its name."""
+class _KnownHosts:
+    """A set of known_hosts entries. As in OpenSSH, host names match case-insensitively.
+
+    asyncssh gets a hashed line only once a login has asked for its name.
+    """
 
     def __init__(self, lines: Sequence[str]) -> None:
         self._hashed = HashedLines(lines)
         self._entries = _import_entries(self._hashed.other_lines)
 
-    def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys]:
-        """Return the host's keys and its CA keys."""
+    def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys, _Keys]:
+        """Return a host's trusted keys, its trusted CA keys and its revoked keys."""
+        host = host.lower()
         names = [name for name in (host, addr) if name]
         if port:
             names += [f"[{name}]:{port}" for name in names]
         for name in names:
             for line in filter(_is_valid_entry, self._hashed.take(name)):
                 self._entries.load(line)
-        keys, ca_keys, *_ = self._entries.match(host, addr, port)
-        return keys, ca_keys
-
-
-class _KnownHosts:
-    """A set of known_hosts entries. As in OpenSSH, host names match case-insensitively, and no revocation is lost."""
-
-    def __init__(self, lines: Sequence[str]) -> None:
-        # Before 2.25, asyncssh drops the keys that are revoked for `[host]:port` when it falls back to the bare host
-        # name. Revocations are therefore kept apart, as plain entries, and looked up under both names.
-        self._trusted = _Entries([line for line in lines if not line.startswith("@revoked ")])
-        self._revoked = _Entries([line.partition(" ")[2] for line in lines if line.startswith("@revoked ")])
-
-    def match(self, host: str, addr: str, port: int | None) -> tuple[_Keys, _Keys, _Keys]:
-        """Return a host's trusted keys, its trusted CA keys and its revoked keys."""
-        host = host.lower()
-        keys, ca_keys = self._trusted.match(host, addr, port)
+        keys, ca_keys, revoked, *_ = self._entries.match(host, addr, port)
         if ca_keys and not keys:  # a matching CA keeps asyncssh, but not `ssh`, from trying the name without its port
-            keys = self._trusted.match(host, addr, None)[0]
-        return keys, ca_keys, [*self._revoked.match(host, addr, port)[0], *self._revoked.match(host, addr, None)[0]]
+            keys = self._entries.match(host, addr, None)[0]
+        return keys, ca_keys, revoked
 
 
 def _expand_algorithms(configured: str) -> list[str]:

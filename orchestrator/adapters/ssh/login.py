@@ -87,7 +87,7 @@ async def _authenticate(
             sock = await proxy.connect()
             stack.push(lambda failed, *_: sock.close() if failed else None)
         with check.asking_agent():
-            keys = await stack.enter_async_context(offered_keys(check.endpoint))
+            check.offered_keys = await stack.enter_async_context(offered_keys(check.endpoint))
         return await asyncssh.connect(
             settings.hostname,
             settings.port,
@@ -99,7 +99,7 @@ async def _authenticate(
             tunnel=tunnel,  # type: ignore[arg-type]  # asyncssh's protocol for it is private
             sock=sock,
             proxy_command=None,
-            client_keys=keys or None,
+            client_keys=check.offered_keys or None,
             client_certs=[],
             agent_path=None,
             agent_identities=None,

@@ -141,6 +141,23 @@ async def test_host_certificate_needs_a_trusted_ca_and_the_hosts_name(
         assert (await connection_failure(host(server))).failure is Failure.HOST_KEY
 
 
+async def test_host_certificate_without_principals_needs_the_plain_key(
+    server: Sshd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ca = make_key(tmp_path / "ca")
+    sign = ["ssh-keygen", "-qs", tmp_path / "ca", "-h", "-I", "test", server.directory / "host_key.pub"]
+    subprocess.run(sign, check=True)
+    monkeypatch.setattr("harness.sshd.CONFIG", f'HostCertificate "{{folder}}/host_key-cert.pub"{CONFIG}')
+    server.stop()
+    server.start()
+    known = server.known_hosts.read_text()
+    server.known_hosts.write_text(f"@cert-authority * {ca}")
+    assert "has no principals" in (await connection_failure(host(server))).detail
+    server.known_hosts.write_text(f"@cert-authority * {ca}{known}")
+    async with connect(host(server)) as (_, remote):
+        assert await echo_hello(remote) == "hello\n"
+
+
 @pytest.mark.parametrize(
     ("signer", "options", "fault"),
     [

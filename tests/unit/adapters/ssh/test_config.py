@@ -5,7 +5,7 @@ from pathlib import Path
 import asyncssh
 import pytest
 
-from orchestrator.adapters.ssh.arguments import CA_ARGUMENT, connect_arguments, supported_algorithms
+from orchestrator.adapters.ssh.arguments import connect_arguments, supported_algorithms
 from orchestrator.adapters.ssh.config import HostSettings
 from orchestrator.adapters.ssh.config_files import read_config
 
@@ -53,7 +53,8 @@ def test_algorithms_that_asyncssh_lacks_are_left_out(configured: str, passed: ob
         ("RekeyLimit 1G 1h", "rekey_bytes", "1G"),
         ("RekeyLimit default 1h", "rekey_seconds", "1h"),
         ("TCPKeepAlive no", "tcp_keepalive", False),
-        ("CASignatureAlgorithms ssh-ed25519", CA_ARGUMENT, "ssh-ed25519"),
+        ("CASignatureAlgorithms ssh-ed25519", "ca_signature_algs", "ssh-ed25519"),
+        ("PubkeyAcceptedKeyTypes +ssh-rsa", "pubkey_signature_algs", "+ssh-rsa"),
         ("GSSAPIDelegateCredentials yes", "gss_delegate_creds", True),
         ("CanonicalizeHostname yes\nCanonicalDomains a.example", "canonical_domains", ["a.example"]),
     ],
