@@ -13,6 +13,7 @@ from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.core.option_values import DEFAULT_INVENTORY, OVERRIDABLE
 from orchestrator.core.times import parse_time
 from orchestrator.errors import UsageError, suggest_retry
+lazy from orchestrator.adapters.file_status import exists
 lazy from orchestrator.adapters.screen.snapshot_tables import print_changes
 lazy from orchestrator.app.objects.change_log import LogRequest
 lazy from orchestrator.app.objects.changes import ChangesRequest, find_changes
@@ -195,7 +196,7 @@ def recover(
     )
     request = RecoverRequest(source, selection, kubeconfig, encryption_config, confirm, dry_run, show_secrets)
     if kubeconfig:  # the kubeconfig supplies the cluster name to confirm, and the default inventory need not exist
-        path = inventory if inventory.exists() or str(inventory) != DEFAULT_INVENTORY else None
+        path = inventory if exists(inventory) or str(inventory) != DEFAULT_INVENTORY else None
         session = Session.for_files(path, host_timeout=host_timeout, quiet=quiet)
     else:
         session = Session(inventory, host_timeout=host_timeout, quiet=quiet, confirm=confirm, workers_later=True)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from orchestrator.adapters.config.text_file import read_text
 from orchestrator.adapters.config.yaml import read_yaml
+from orchestrator.adapters.file_status import is_directory
 from orchestrator.core.inventory.ansible_groups import VAULT_MARKER, AnsibleInventory, Variables, as_variables
 from orchestrator.errors import UsageError
 
@@ -36,7 +37,7 @@ def add_variable_files(inventory: AnsibleInventory, directory: Path) -> list[str
     for subdirectory, variables_by_name in variables_by_directory.items():
         try:
             root = directory / subdirectory
-            entries = {path.name for path in root.iterdir()} if root.is_dir() else set()
+            entries = {path.name for path in root.iterdir()} if is_directory(root) else set()
             for name, variables in variables_by_name.items():
                 entry = next((name + suffix for suffix in _SUFFIXES if name + suffix in entries), None)
                 if entry is None:
@@ -49,12 +50,12 @@ def add_variable_files(inventory: AnsibleInventory, directory: Path) -> list[str
 
 
 def _variable_files(path: Path) -> Iterator[Path]:
-    if not path.is_dir():
+    if not is_directory(path):
         yield path
         return
     for child in sorted(path.iterdir()):
         is_hidden = child.name.startswith(".") or child.name.endswith("~")
-        if not is_hidden and child.suffix in (("",) if child.is_dir() else _SUFFIXES):
+        if not is_hidden and child.suffix in (("",) if is_directory(child) else _SUFFIXES):
             yield from _variable_files(child)
 
 

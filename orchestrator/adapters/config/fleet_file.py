@@ -4,12 +4,14 @@ A fleet file describes many clusters. It consists of groups, each with a list of
 settings that those clusters share.
 """
 
+import contextlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
 
 from orchestrator.adapters.config.text_file import expand_path, read_text
 from orchestrator.adapters.config.yaml import read_yaml
+from orchestrator.adapters.file_status import exists
 from orchestrator.core.backups.locations import LocalLocation, parse_location
 from orchestrator.core.inventory.document import Fault, MarkedDocument, faults_error
 from orchestrator.core.inventory.fleet import BackupPolicy, ClusterGroup, FleetCluster, FleetFile, parse_fleet
@@ -24,8 +26,9 @@ def load_fleet(path: Path) -> tuple[FleetCluster, ...]:
     If an inventory appears in several groups, only the first group counts. A path or pattern that matches no file stays
     in the result, so that loading it later reports the error. Raises UsageError.
     """
-    if not path.exists():
-        raise UsageError(f"no fleet file {path}", suggest_external("orchestrator", "fleet", "--help"))
+    with contextlib.suppress(OSError):  # reading the file reports the cause
+        if not exists(path):
+            raise UsageError(f"no fleet file {path}", suggest_external("orchestrator", "fleet", "--help"))
     clusters: dict[str, FleetCluster] = {}
     document = read_yaml(read_text(path, "fleet file"))
     fleet = parse_fleet(document, str(path))

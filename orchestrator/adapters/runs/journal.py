@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+from orchestrator.adapters.file_status import exists
 from orchestrator.formats import FormatError, check_format
 
 JOURNAL_FORMAT = 1
@@ -105,7 +106,7 @@ def read_journal(directory: Path) -> Iterator[dict[str, Any]]:
 
 
 def _read_events(path: Path) -> Iterator[dict[str, Any]]:
-    if not path.exists():
+    if not exists(path):
         return
     lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
     events = [_parse_line(line) for line in lines[:-1]]

@@ -10,6 +10,7 @@ import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.ssh.config import HostSettings
 from orchestrator.adapters.ssh.openssh import SshConfigResolver, default_configs
 from orchestrator.core.inventory.declared import Sudo
@@ -171,7 +172,7 @@ def _config_files(inventory_config: str | None) -> tuple[str, ...]:
     if inventory_config == "none":
         return ()
     if inventory_config is not None:
-        if not Path(inventory_config).expanduser().is_file():
+        if not is_file(Path(inventory_config).expanduser()):
             raise UsageError(f"{inventory_config}: ssh_config file does not exist; correct `config:` in the inventory")
         return (str(Path(inventory_config).expanduser()),)
     return default_configs()

@@ -11,6 +11,7 @@ import stat
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists, is_directory, is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.atomic_file import move_into_place
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
@@ -59,7 +60,7 @@ class BackupDirectory:
     def _store(self, name: str, part: Path, metadata: BackupMetadata) -> Path:
         path = self.path / f"{name}{metadata.suffix}"
         metadata_path = Path(metadata_path_for(str(path)))
-        if path.exists():
+        if exists(path):
             raise NameTakenError(path)
         try:
             # This reserves the name. A hard link would too, but not every file system has them.
@@ -75,7 +76,7 @@ class BackupDirectory:
                 os.fsync(file.fileno())
             move_into_place(self._ensure_in_directory(part), path)
         except OSError as error:
-            if not path.exists():
+            if not exists(path):
                 metadata_path.unlink()
             raise cannot_write_error(path, error) from error
         return path
@@ -113,13 +114,13 @@ class BackupDirectory:
     async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
         directory = self.path / subdirectory
         with _read_errors(directory):
-            stats = {path.name: path.stat() for path in directory.iterdir() if path.is_file()}
+            stats = {path.name: path.stat() for path in directory.iterdir() if is_file(path)}
         return [ListedFile(name, status.st_size, status.st_mtime) for name, status in stats.items()]
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
         directory = self.path / subdirectory
         with _read_errors(directory):
-            return [path.name for path in directory.iterdir() if path.is_dir()]
+            return [path.name for path in directory.iterdir() if is_directory(path)]
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         path = self.path / name

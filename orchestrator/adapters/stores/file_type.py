@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists, is_directory, is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.skipped_content import EMPTY, UNKNOWN, SkippedMember, detect_content_type
@@ -21,14 +22,18 @@ HEAD_BYTES = 64 << 10
 
 
 def require_snapshot_file(path: Path) -> None:
-    """Raise UsageError if the path does not exist, or is a directory or a character device.
+    """Raise UsageError if the path cannot be found, or is a directory or a character device.
 
     Reading from a device such as a terminal might never finish.
     """
-    if path.is_dir():
-        raise UsageError(f"{path} is a directory: specify a file in it", suggest_command("backup list", str(path)))
-    if str(path) != STDIN and not path.exists():
+    try:
+        is_missing = str(path) != STDIN and not exists(path)
+    except OSError as error:
+        raise UsageError(f"cannot read the snapshot {path}: {error.strerror}", suggest_listing(path)) from error
+    if is_missing:
         raise UsageError(f"cannot read the snapshot {path}: no such file", suggest_listing(path))
+    if is_directory(path):
+        raise UsageError(f"{path} is a directory: specify a file in it", suggest_command("backup list", str(path)))
     if Path("/dev/stdin" if str(path) == STDIN else path).is_char_device():
         raise UsageError(f"{path} is a device: specify a file or a pipe")
 
@@ -45,7 +50,7 @@ def is_readable_in_place(path: str, name: str = "") -> bool:
     original's location, if the file is a temporary copy.
     """
     file = Path(path)
-    if path == STDIN or (file.exists() and not file.is_file()):
+    if path == STDIN or (exists(file) and not is_file(file)):
         return False
     try:
         with file.open("rb") as stream:

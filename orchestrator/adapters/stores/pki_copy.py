@@ -6,6 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.stores.bounded_archives import walk_tar
 from orchestrator.adapters.stores.codec import UNPACK_ERRORS, open_decompressed
 from orchestrator.core.backups.host_files import MAX_HOST_FILES_BYTES, FileKind, HostFile
@@ -22,10 +23,10 @@ def read_copy(path: Path) -> PkiCopy | None:
     """Return None unless the path is such a copy, and can be read."""
     address = str(path.absolute())
     with suppress(OSError, ValueError):
-        if path.is_file():
+        if is_file(path):
             with path.open("rb") as file:
                 return read_tar_copy(file, address)
-        if any((path / place / "ca.crt").is_file() for place in _PLACES):
+        if any(is_file(path / place / "ca.crt") for place in _PLACES):
             return recognize_copy(address, _bounded(_directory_files(path)))
     return None
 
@@ -48,7 +49,7 @@ def _directory_files(directory: Path) -> Iterator[HostFile]:
     for path in directory.rglob("*"):
         status = path.lstat()
         # A link would lead to a file of the laptop.
-        is_regular = path.is_file() and not path.is_symlink()
+        is_regular = is_file(path) and not path.is_symlink()
         if is_regular and status.st_size <= _MAX_FILE_BYTES:
             yield HostFile(f"/{path.relative_to(directory)}", FileKind.FILE, status.st_mode, content=path.read_bytes())
 

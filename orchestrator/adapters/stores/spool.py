@@ -18,6 +18,7 @@ from typing import BinaryIO
 
 import platformdirs
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.core.text import format_size
 from orchestrator.errors import OrchestratorError, UsageError, suggest_external, suggest_retry
 
@@ -39,7 +40,7 @@ def create_private_file(path: Path, *, in_place: bool = False) -> BinaryIO:
     if_existing = os.O_TRUNC if in_place else os.O_EXCL
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | if_existing, 0o600)
     is_redirection = path.match("/dev/std*") or path.match("/dev/fd/*")  # the shell has opened it, perhaps on a log
-    if in_place and path.is_file() and not is_redirection:
+    if in_place and is_file(path) and not is_redirection:
         with contextlib.suppress(OSError):  # another user's file, or a file system without modes
             os.fchmod(descriptor, 0o600)
     return os.fdopen(descriptor, "wb")

@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_directory, is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY, WalArchive, parse_archive
 from orchestrator.core.model.call import Script
@@ -35,9 +36,9 @@ def list_local_archive(directory: Path) -> WalArchive:
 
 def _describe_files(archive: Path) -> Iterator[str]:
     """Describe the archive's files in the format that the shell function `list_archive` prints on a master."""
-    if not archive.is_dir():
+    if not is_directory(archive):
         return
-    for series in (path for path in archive.iterdir() if path.is_dir()):
+    for series in (path for path in archive.iterdir() if is_directory(path)):
         for path in series.iterdir():
             with suppress(FileNotFoundError):  # a running archiver may remove or rename files
                 yield _describe_file(path)
@@ -47,7 +48,7 @@ def _describe_file(path: Path) -> str:
     series = path.parent.name
     if path.name == ".lost":
         return f"lost {series}"
-    if path.name == ".next" and path.is_file():
+    if path.name == ".next" and is_file(path):
         with path.open(encoding="ascii", errors="replace") as file:
             return f"next {series}/{file.read(100).partition(' ')[0]}"
     status = path.stat()

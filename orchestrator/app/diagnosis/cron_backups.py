@@ -1,8 +1,8 @@
 """Find and read the snapshots that cron jobs and other tools have left on the masters, or in `./backups`."""
 
-import os
 import posixpath
 from dataclasses import replace
+from pathlib import Path
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
@@ -37,7 +37,7 @@ async def list_cron_files(cluster: Cluster, observations: Observations) -> list[
         of_runs = f"{observations.inventory.host(host).paths.state}/"
         found = [file for file in earlier.files if not file.name.startswith(of_runs)]
         files += [replace(file, name=f"{host}:{file.name}") for file in found if not skip_by_name(file.name)]
-    if os.path.isdir("backups"):  # noqa: PTH112, ASYNC240 - never raises
+    if Path("backups").is_dir():  # noqa: ASYNC240
         listing = await optional(_list_files(cluster, LocalLocation("backups")), _LISTING_S)
         if isinstance(listing, Unavailable):
             Session.on(cluster).warn(f"backups was not searched: {listing.reason}")

@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from orchestrator.adapters.config.drafts import UnparsedInventoryError, offer_groups, read_ansible, with_absolute_paths
 from orchestrator.adapters.config.inventory_file import no_hosts_error, read_and_detect_format, unused_name
+from orchestrator.adapters.file_status import exists
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.objects.kubectl import Kubectl
 from orchestrator.adapters.templates import read_templates
@@ -49,7 +50,7 @@ class InitRequest:
     groups: GroupChoice | None = None
 
     def __post_init__(self) -> None:
-        if self.out.exists():
+        if exists(self.out):
             unused = unused_name(self.out)
             raise UsageError(f"{self.out} already exists: choose another name with -o", suggest_retry(out=unused))
         check_distribution(self.distribution)
@@ -125,7 +126,7 @@ async def draft_from_file(path: Path, name: str, groups: GroupChoice | None = No
 
 
 def _read_static_file(path: Path) -> tuple[str, MarkedDocument, HostFileKind | None]:
-    if os.path.isdir(path):  # noqa: PTH112 - never raises
+    if Path(path).is_dir():
         raise _offer_listing(path, f"{path} is a directory")
     text, document, kind = read_and_detect_format(path)
     if is_dynamic_inventory(text, document.data):

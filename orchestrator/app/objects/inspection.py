@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists, is_directory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.verification import verify_snapshot
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
@@ -88,9 +89,9 @@ class SaveRequest:
     def __post_init__(self) -> None:
         if self.snapshot.replay is None:
             raise UsageError("--at is empty: specify a revision, a time, end or before:KIND/NAME")
-        if self.to.exists():
+        if exists(self.to):
             raise UsageError(f"{self.to} already exists: choose another name")
-        if not self.to.parent.is_dir():
+        if not is_directory(self.to.parent):
             raise UsageError(f"cannot write {self.to}: there is no directory {self.to.parent}")
 
 

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from orchestrator.adapters.file_status import exists
 from orchestrator.app.objects.loading import LoadedObjects
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.session.session import Session
@@ -16,7 +17,7 @@ def note_unrecovered(source: LoadedObjects, result: RecoveryResult | None, sessi
     ``result`` is None if the command has failed before it had a plan.
     """
     kept = source.kept
-    if kept is None or not kept.path.exists():
+    if kept is None or not exists(kept.path):
         return None
     unrecovered = kept.read_record()
     if unrecovered is None and source.perishable:

@@ -9,6 +9,7 @@ from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists
 from orchestrator.adapters.objects.at_rest import EncryptionKeys
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import create_private_file
@@ -99,9 +100,9 @@ class Perishable:
     @cached_property
     def best(self) -> Path:
         """An earlier run's file may be from before a compaction, and this run may have read more of the WAL."""
-        if self.is_of_moment and self.target.exists() and _value_bytes(self.path) > _value_bytes(self.target):
+        if self.is_of_moment and exists(self.target) and _value_bytes(self.path) > _value_bytes(self.target):
             return self.path
-        return self.target if self.target.exists() else self.path
+        return self.target if exists(self.target) else self.path
 
     def keep(self, session: Session) -> bool:
         try:

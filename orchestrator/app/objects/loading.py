@@ -4,6 +4,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 
+from orchestrator.adapters.file_status import exists
 from orchestrator.app.objects.kept_snapshot import KeptSnapshot, Perishable, find_deleted, kept_path
 from orchestrator.app.objects.recovery_source import RecoveryRequest
 from orchestrator.app.objects.undo_source import ActionRequest, load_undo
@@ -70,7 +71,7 @@ async def load_objects(
 
 def _named_kept(request: SnapshotRequest) -> KeptSnapshot | None:
     kept = KeptSnapshot.named(request.typed)
-    if kept and not kept.path.exists():
+    if kept and not exists(kept.path):
         raise UsageError(f"{kept.path} does not exist: `recover` deletes such a file once all its objects are back")
     return kept
 

@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.rehearsal.etcd import copy_binaries
 from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.core.rehearsal.api import API_SERVER_BINARY
@@ -69,12 +70,12 @@ class RehearsalBinaries:
         The files need not be executable on the laptop. Raises UsageError if a file is missing.
         """
         files = {API_SERVER_BINARY: self.api_server} if self.api_server else {}
-        if self.api_server and not self.api_server.is_file():
+        if self.api_server and not is_file(self.api_server):
             raise UsageError(f"cannot find the binary {self.api_server}: specify it with --kube-apiserver")
         if self.etcd:
-            tool = next((name for name in _TOOLS if (self.etcd / name).is_file()), _TOOLS[0])
+            tool = next((name for name in _TOOLS if is_file(self.etcd / name)), _TOOLS[0])
             for name in (tool, _ETCD):
-                if not (self.etcd / name).is_file():
+                if not is_file(self.etcd / name):
                     raise UsageError(f"no {name} in {self.etcd}: pass the directory that contains it with --etcd")
                 files[name] = self.etcd / name
         return files

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.rehearsal.etcd import EtcdBinaries, TemporaryEtcd, read_version_line
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool, create_private_file
@@ -96,7 +97,7 @@ def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) ->
         try:
             return RealEtcd(wal, _describe_binary(str(binary.absolute())), remedy=remedy)
         except UsageError:
-            if not binary.is_file() or not _masters(wal):
+            if not is_file(binary) or not _masters(wal):
                 raise
             return RealEtcd(wal, None, binary, remedy)
     with suppress(UsageError):

@@ -1,7 +1,6 @@
 """Build a snapshot of any moment by replaying the WAL onto an older snapshot, which is called the base."""
 
 import asyncio
-import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -139,7 +138,7 @@ async def repeat_replay(
     The plan's WAL directories are on the laptop that made the plan. If none of them exists here, the masters' WALs are
     used. Raises RefusedError if no WAL reaches the plan's point any more.
     """
-    directories = [Path(directory) for directory in facts.wal_directories if os.path.isdir(directory)]  # noqa: PTH112, ASYNC240
+    directories = [Path(directory) for directory in facts.wal_directories if Path(directory).is_dir()]  # noqa: ASYNC240
     wal = await open_wal(directories, identity, cluster.reporter, cluster, facts.base)
     base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
     path = spool.part_path("replayed")

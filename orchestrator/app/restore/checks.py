@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists, is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.tool_version import tool_version
 from orchestrator.app.restore.request import BlockedRestore, PreparedRestore
@@ -87,7 +88,7 @@ def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> 
 def describe_tool(path: Path) -> ToolFile:
     """Describe a local binary that will be uploaded: its path, sha256, size and version. Raises UsageError."""
     try:
-        if path.exists() and not path.is_file():  # hashing a device might never end
+        if exists(path) and not is_file(path):  # hashing a device might never end
             raise UsageError(f"cannot read {path}: it is not a regular file", suggest_listing(path))
         with path.open("rb") as file:
             return ToolFile(

@@ -8,6 +8,7 @@ import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import FileSource, RemoteSource
 from orchestrator.app.runs.extension import RunExtension
@@ -96,7 +97,7 @@ class PushSources:
     async def _from_laptop(self, sha256: str) -> FileSource | None:
         """Return the local snapshot if its sha256 matches. Raises UsageError if the operator gave the wrong file."""
         path = self.snapshot or Path(self.plan.snapshot_address)  # for a remote address, is_file() is false
-        if not path.is_file():
+        if not is_file(path):
             if self.snapshot:
                 raise UsageError(f"the snapshot {path} does not exist", suggest_listing(path))
             return None
@@ -139,4 +140,4 @@ class PushSources:
 
 
 def _open_if_exists(path: Path) -> FileSource | None:
-    return FileSource(path) if path.is_file() else None
+    return FileSource(path) if is_file(path) else None

@@ -1,6 +1,5 @@
 """Recreate a plan's snapshot from its original location, for `apply`, or for `resume` on another laptop."""
 
-import os
 from pathlib import Path
 
 from orchestrator import __version__
@@ -34,7 +33,7 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
     if has_older_edits(plan):
         raise _lost_copy_error(plan)
     location = LocalLocation(str(named)) if named else parse_location(plan.snapshot_address)
-    if isinstance(location, LocalLocation) and not os.path.exists(location.path):  # noqa: PTH110, ASYNC240
+    if isinstance(location, LocalLocation) and not Path(location.path).exists():  # noqa: ASYNC240
         raise missing_snapshot_error(plan, "the run's snapshot is neither on this laptop nor intact on a master")
     original = await load_snapshot(SnapshotRequest(location, identity), session)
     path = original.path

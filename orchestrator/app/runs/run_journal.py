@@ -8,6 +8,7 @@ from typing import Any
 
 from orchestrator import __version__
 from orchestrator.adapters.build import build_id
+from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read_journal
 from orchestrator.adapters.stores.spool import create_private_file
 from orchestrator.app.session.cluster import Cluster
@@ -121,7 +122,7 @@ def _save_plan(plan: Plan, directory: Path) -> None:
 
 def _save(path: Path, content: bytes) -> None:
     """Keep an earlier attempt's equal file. A hook reads it, and a full disk might not take it again."""
-    if path.is_file() and path.read_bytes() == content:
+    if is_file(path) and path.read_bytes() == content:
         return
     with create_private_file(path) as file:
         file.write(content)

@@ -4,6 +4,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.file_status import exists, is_file
 from orchestrator.app.session.ids import cluster_directory, new_run_id
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.inventory.values import is_host_path
@@ -47,9 +48,9 @@ class SalvageRequest:
     def __post_init__(self) -> None:
         if self.path.suffix != ".db":
             raise UsageError(f"the file name must end in .db: {self.path}")
-        if self.path.exists():
+        if exists(self.path):
             raise UsageError(f"{self.path} already exists: choose another name")
-        if self.etcd and not self.etcd.is_file():
+        if self.etcd and not is_file(self.etcd):
             raise UsageError(f"--etcd {self.etcd} is not a file")
         if self.directory and not (self.only_host and is_host_path(self.directory)):
             raise UsageError(

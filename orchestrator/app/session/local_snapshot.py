@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from orchestrator.adapters.file_status import exists
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.model.replay import ReplayFacts
@@ -67,6 +68,6 @@ def reading_progress(path: Path, reporter: Reporter, passes: int = 1) -> Iterato
 
     Yield a callback that takes the number of bytes read so far, summed over all passes.
     """
-    total = passes * path.stat().st_size if path.exists() else 0
+    total = passes * path.stat().st_size if exists(path) else 0
     yield lambda done: reporter.transfer_progress(LAPTOP, done, total)
     reporter.transfer_progress(LAPTOP, total, total)

@@ -147,7 +147,7 @@ def _password_file(endpoint: Endpoint) -> Path | None:
     location = os.environ.get(SSH_PASSWORD_FILE_ENV_VAR)
     if not location:
         return None
-    if not os.path.isdir(location):  # noqa: PTH112 - Path raises if it may not look
+    if not Path(location).is_dir():
         return Path(location) if endpoint.is_in_cluster else None
     file = Path(location, _host_name(endpoint))
     return file if endpoint.is_in_cluster or os.path.lexists(file) else None

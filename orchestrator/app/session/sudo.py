@@ -9,6 +9,7 @@ import sys
 from contextlib import nullcontext
 from pathlib import Path
 
+from orchestrator.adapters.file_status import is_directory
 from orchestrator.app.session.passwords import read_password
 from orchestrator.app.session.terminal import ask_secret
 from orchestrator.core.inventory.declared import Sudo
@@ -48,7 +49,7 @@ class SudoPasswords:
         return self._shared[_login_user(host)]
 
     def _password_file(self, location: Path, host: Host) -> Path:
-        if location.is_dir():
+        if is_directory(location):
             return location / host.name
         if host.sudo is not Sudo.PASSWORD and any(other.sudo is Sudo.PASSWORD for other in self._inventory.hosts):
             raise LoginError(

@@ -1,7 +1,6 @@
 """Download a stored snapshot to the laptop, verify its checksum, and decrypt and decompress it."""
 
 import hashlib
-import os
 import posixpath
 from dataclasses import replace
 from pathlib import Path
@@ -70,7 +69,7 @@ async def _fetch(location: Location, session: Session) -> ReadableSnapshot:
 async def _fetch_local(location: LocalLocation, session: Session) -> ReadableSnapshot:
     path = Path(location.path)
     address = str(path.absolute())  # noqa: ASYNC240
-    if location.path != STDIN and os.path.isfile(path):  # noqa: PTH113, ASYNC240 - never raises
+    if location.path != STDIN and path.is_file():  # noqa: ASYNC240
         verify_local_checksum(path, session.reporter)
         return ReadableSnapshot(path, address, metadata=await LocalSnapshot(path).read_metadata())
     session.reporter.note(f"reading {location.path}")  # a pipe, which can be read only once
@@ -156,7 +155,7 @@ def _hash_file(path: Path) -> str:
 
 def _read_checksum_file(path: Path) -> bytes | None:
     """Return the content of a checksum file, None if there is no such file, or empty bytes if it is unreadable."""
-    if not os.path.isfile(path):  # noqa: PTH113 - never raises
+    if not path.is_file():
         return None
     try:
         return read_file(path, MAX_CHECKSUM_BYTES)

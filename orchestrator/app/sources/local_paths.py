@@ -1,6 +1,5 @@
 """Find out what a path on the laptop means when it is given as a snapshot."""
 
-import os
 from pathlib import Path
 
 from orchestrator.adapters.stores.directory import list_local_backups
@@ -21,7 +20,7 @@ def resolve_local(
     if not isinstance(location, LocalLocation):
         return requested
     for name in ("member/snap/db", "snap/db"):
-        if os.path.isfile(database := Path(location.path, name)):  # noqa: PTH113 - never raises
+        if (database := Path(location.path, name)).is_file():
             # kubespray's backup also runs `etcdctl backup` of API version 2, which leaves an empty database.
             is_leftover = list_local_backups(Path(location.path)) and _has_no_keys(database)
             return NewestInDirectory(location) if is_leftover else LocalLocation(str(database))

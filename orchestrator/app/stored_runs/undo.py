@@ -5,11 +5,11 @@ fences its target run, which means that the hosts start no further step of that 
 """
 
 import asyncio
-import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Literal
 
 from orchestrator.app.old_settings.preparation import require_kept_manifests, returning_manifests, staged_replacements
@@ -527,7 +527,7 @@ async def _build_plan(
         return undo, None
     loss = describe_rollback_loss(undone) if kind is PlanKind.ROLLBACK else None
     undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})
-    if os.path.isfile(plan.identity_path):  # noqa: ASYNC240, PTH113 - another laptop may not have the file
+    if Path(plan.identity_path).is_file():  # noqa: ASYNC240 - another laptop may not have the file
         undo = undo.model_copy(update={"identity_path": plan.identity_path})
     if undone.needs_restore_after(kind):
         return with_choices_of(plan, undo), loss
