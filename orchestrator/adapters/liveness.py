@@ -214,7 +214,7 @@ class LivenessMonitor:
             self._pause({peer for peer in watched if peer.state is not State.RESPONSIVE and not peer.state.has_failed})
 
     def _needed(self) -> dict[WatchedPeer, None]:
-        peers = [peer for name in self._users for peer in self.peers.get(name, ())]
+        peers = [*self.peers.get(name, ()) for name in self._users]
         if peers and self.is_link_lost:  # the hosts in use may be dead, so others must show that the link is back
             peers += (host for host in self._hosts() if host.priority is Priority.MASTER)
         return _with_bastions(peers)

@@ -41,7 +41,7 @@ class Choices:
 
     def shell_line(self) -> str:
         inventory = list(self._words("inventory"))
-        others = [word for name in self.options if name != "inventory" for word in self._words(name)]
+        others = [*self._words(name) for name in self.options if name != "inventory"]
         words = [*self.arguments, *others]
         if any(argument.startswith("-") and argument != "-" for argument in self.arguments):
             words = [*others, "--", *self.arguments]

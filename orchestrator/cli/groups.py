@@ -153,7 +153,7 @@ class LazyGroup(CommandGroup):
 
     def list_commands(self, ctx: Any) -> list[str]:
         """Return the names of all commands, without importing them."""
-        return [name for names in MODULES.values() for name in names]
+        return [*names for names in MODULES.values()]
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Return the named command, or None if there is no such command."""

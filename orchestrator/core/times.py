@@ -134,7 +134,7 @@ def _read_day_and_clock(match: re.Match[str], now: datetime) -> datetime:
     clock, today = _read_clock(match), now.astimezone(zone).date()
     recent_days = [today - timedelta(days=count) for count in range(3)]  # yesterday may have skipped this time
     days = [_read_day(match["day"], today)] if match["day"] else recent_days
-    moments = [moment for day in days for moment in _occurrences(datetime.combine(day, clock, zone))]
+    moments = [*_occurrences(datetime.combine(day, clock, zone)) for day in days]
     if not match["day"]:
         moments = [moment for moment in moments if moment <= now]
     if match["zone"] and not zone:  # abbreviations are not unique in the world, so only the local ones are known

@@ -252,7 +252,7 @@ def choose_etcd(host: Host, pods: Sequence[StaticPod]) -> tuple[list[StaticPod],
     """
     etcds = [pod for pod in pods if pod.component is ControlPlaneComponent.ETCD]
     others = _other_etcds(
-        host, etcds, [flag for pod in pods if pod.component is ControlPlaneComponent.API_SERVER for flag in pod.flags]
+        host, etcds, [*pod.flags for pod in pods if pod.component is ControlPlaneComponent.API_SERVER]
     )
     findings = [_second_etcd(host, pod) for pod in others]
     candidates = [pod for pod in etcds if pod not in others]

@@ -348,7 +348,7 @@ class Coordinator:
             results_by_chain = await gather_staggered(
                 chains, lambda chain: self._run_chain(chain, phase), self.clock, stagger_s
             )
-            results += [result for chain in results_by_chain for result in chain]
+            results += [*chain for chain in results_by_chain]
             if not all(result.ok for result in results):
                 break
         self._raise_if_stop_requested()

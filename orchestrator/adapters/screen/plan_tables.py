@@ -161,7 +161,7 @@ def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int, width
 
 def _column_widths(plan: Plan) -> tuple[int, int]:
     """Return the widths of the host and step columns, so that they align in all phases."""
-    rows = [row for phase in plan.phases for row in step_words.step_rows(plan, phase)]
+    rows = [*step_words.step_rows(plan, phase) for phase in plan.phases]
     hosts_width = max((len(render.describe_hosts(plan, row.hosts)) for row in rows), default=0)
     return min(hosts_width, MAX_COLUMN_WIDTH), min(max((len(row.name) for row in rows), default=0), MAX_COLUMN_WIDTH)
 

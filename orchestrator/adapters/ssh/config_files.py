@@ -91,7 +91,7 @@ class _Reader:
                     words = _split_words(option, line)
                     applies = _matches(self._address, ",".join(words)) if option == "host" else self._holds(words)
                 elif applies and option == "include":
-                    included = [file for pattern in _split_words(option, line) for file in _find_files(pattern)]
+                    included = [*_find_files(pattern) for pattern in _split_words(option, line)]
                 elif applies:
                     self._add(option, _split_words(option, line))
             except ValueError as error:

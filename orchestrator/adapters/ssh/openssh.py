@@ -153,7 +153,7 @@ def _split_words(name: str, values: list[str]) -> list[str]:
     if name == "globalknownhostsfile":
         return _split_paths(values[0])
     if name == "userknownhostsfile":
-        return [path for printed in _split_paths(values[0]) for path in _in_both_homes(printed)]
+        return [*_in_both_homes(printed) for printed in _split_paths(values[0])]
     return values
 
 

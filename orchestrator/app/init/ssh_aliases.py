@@ -20,7 +20,7 @@ def with_ssh_aliases(draft: Draft) -> Draft:
     first = lookup.access(draft.login.address)
     default = lookup.access(_UNLISTED_ADDRESS)
     has_own_settings = replace(first, name=default.name, hostname=default.hostname) != default
-    aliases = [pair for path in default_configs() for pair in list_aliases(Path(path))]
+    aliases = [*list_aliases(Path(path)) for path in default_configs()]
     bastions = BastionCollector(host.name for host in draft.hosts)
     notes = set()
 

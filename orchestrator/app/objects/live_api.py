@@ -178,7 +178,7 @@ class LiveApi:
         groups = await self.send_batched([ApiRequest("GET", f"/apis/{quote(name)}") for name in names])
         for name, group in zip(names, groups, strict=True):
             require_conclusive_response(f"the versions of {name}", group)
-        served = [version for group in groups for version in group_versions(group)]
+        served = [*group_versions(group) for group in groups]
         versions = list(dict.fromkeys((*served, *sorted(api_versions))))
         responses = await self.send_batched([discovery_request(version) for version in versions])
         return dict(zip(versions, responses, strict=True))

@@ -117,7 +117,7 @@ def find_objects(store: ObjectStore, *query_groups: Sequence[ObjectQuery]) -> li
 
     Raises UsageError if any group of queries matches no object.
     """
-    queries = [query for group in query_groups for query in group]
+    queries = [*group for group in query_groups]
     matches = sorted(store.find(*queries), key=lambda stored: stored.key)
     for group in query_groups:
         if not any(query.matches(stored.key) for stored in matches for query in group):

@@ -116,7 +116,7 @@ class RecoverySource:
         if request.undo is None:
             words = request.resources or ("",)
             groups = [reading.build_queries(self.store, word, request.namespaces, keys) for word in words]
-            queries = [query for group in groups for query in group]
+            queries = [*group for group in groups]
             found = reading.find_objects(self.store, *groups)
         else:
             directories = {ObjectQuery(key.resource, key.namespace) for key in request.undo}

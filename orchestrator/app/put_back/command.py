@@ -101,7 +101,7 @@ async def plan_put_back(
     writing = {host: each for host, each in chosen.items() if each.has_writes}
     if refusal := await _refuse_useless(source, chosen, damaged, identity, has_writes=bool(writing)):
         return replace(shown, refusal=refusal)
-    if obstacles := [reason for each in writing.values() for reason in each.compared.obstacles()]:
+    if obstacles := [*each.compared.obstacles() for each in writing.values()]:
         return replace(shown, refusal=RefusedError("\n  ".join(obstacles)))
     if not writing:
         return replace(shown, next_step=suggest_command("check", without=None))

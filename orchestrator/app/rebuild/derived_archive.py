@@ -83,7 +83,7 @@ def _encryption_files(copy: PkiCopy) -> tuple[bytes, ...]:
 
 
 def _decrypted(copy: PkiCopy, scan: SnapshotScan) -> OutlineStore:
-    keys = [key for text in _encryption_files(copy) for key in parse_keys(text, copy.address).keys]
+    keys = [*parse_keys(text, copy.address).keys for text in _encryption_files(copy)]
     objects = scan.outlines.with_changes({})
     objects.decrypt = EncryptionKeys(tuple(keys), copy.address).decrypt
     return objects

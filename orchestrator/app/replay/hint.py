@@ -37,7 +37,7 @@ async def list_own_wals(cluster: Cluster, masters: Mapping[str, HostFacts], snap
         return parse_wal_listing(host, output.text)
 
     listings = await asyncio.gather(*map(list_on, masters))
-    return [source for listing in listings for source in listing]
+    return [*listing for listing in listings]
 
 
 def owner_pattern(member_ids: Iterable[str]) -> str:

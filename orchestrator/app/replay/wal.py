@@ -148,7 +148,7 @@ async def open_wal(
 
     If ``base`` is the address of a backup on a master, the masters also look for an archive in its directory.
     """
-    local = [source for directory in directories for source in find_local_sources(directory)]
+    local = [*find_local_sources(directory) for directory in directories]
     if cluster is None:
         return WalAccess(local, reporter, identity=identity)
     observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])

@@ -136,7 +136,7 @@ async def _describe_savable_writes(checked: CheckedRestore, cluster: Cluster) ->
     masters = checked.masters
     wals = await list_own_wals(cluster, masters, checked.scan.facts)
     versions = checked.scan.versions(checked.source.metadata)
-    wal_images = [image for wal in wals for image in wal.images]
+    wal_images = [*wal.images for wal in wals]
     if has_upgrade_begun(versions, checked.preflight.observation.facts_by_host.values(), wal_images):
         return ""
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.

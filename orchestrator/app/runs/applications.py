@@ -192,7 +192,7 @@ class _Wait:
         health = self.health()
         progress = (describe_progress(health), *map(describe_workload, health.not_back[:1]))
         self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "; ".join(progress))
-        outlooks = {outlook for shortfall in self.shortfalls.values() for outlook in shortfall.outlooks}
+        outlooks = {*shortfall.outlooks for shortfall in self.shortfalls.values()}
         return outlooks | {PodOutlook.BLOCKED} if self.delayed else outlooks
 
     async def _evaluate_workloads(self) -> None:
@@ -203,7 +203,7 @@ class _Wait:
             live |= {workload.key: workload for workload in workloads}
         expected = expected_pods(ready_workloads(self.plan), live)
         total = len(expected)
-        delayed = [key for leader in self.delayed for key in workloads_of(leader)]
+        delayed = [*workloads_of(leader) for leader in self.delayed]
         if len(self.shortfalls) < self.pages_of_pods and not (delayed or self.disks.open):  # this takes fewer requests
             expected = {key: count for key, count in expected.items() if key in self.shortfalls}
             pods = await self._read_pods_of([live[key] for key in expected if key in live])

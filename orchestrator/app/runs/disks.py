@@ -101,7 +101,7 @@ class RunDisks:
             return
         self.open = still_open(self.open, attachments, self._detached)
         waiting = [moved for moved in self.open if moved.needs_only_detach]
-        nodes = {node for moved in waiting for node in moved.unrecorded}
+        nodes = {*moved.unrecorded for moved in waiting}
         mounts: dict[str, set[CsiDisk]] = {}
         hosts = [host for host in self._plan.inventory.hosts if host.node in nodes]
         await asyncio.gather(*(self._read_mounts(host, mounts) for host in hosts if host.name in self._cluster.remotes))

@@ -203,7 +203,7 @@ async def lookup_run(cluster: Cluster, run: str | None) -> RunState | None:
 async def list_run_ids(cluster: Cluster) -> list[str]:
     """Return the ids of all runs that have a directory on a master, newest first. Ids sort by planning time."""
     facts = await query_run_facts(cluster, "", cluster.inventory.masters)
-    return sorted({run for fact in facts.values() for run in parse_attempts(fact.get("attempts", ""))})[::-1]
+    return sorted({*parse_attempts(fact.get("attempts", "")) for fact in facts.values()})[::-1]
 
 
 async def newest_run(cluster: Cluster) -> RunState:

@@ -124,7 +124,7 @@ async def _check_active_members(cluster: Cluster, observation: Observation) -> t
     if not queries:
         return ()
     answers = [output.text for output in await asyncio.gather(*queries) if output.exit_code == 0]
-    active_ids = {word for answer in answers for word in answer.split()}
+    active_ids = {*answer.split() for answer in answers}
     return tuple(check_active_members(membership, active_ids if answers else None))
 
 

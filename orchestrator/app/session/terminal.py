@@ -117,7 +117,7 @@ async def ask(question: str) -> str:
     Waiting for the reply does not block the event loop, so connections stay alive and a signal can interrupt the wait.
     """
     width = stderr_console().width
-    lines = [fragment for line in question.rstrip().splitlines() for fragment in fit_line(line, width)]
+    lines = [*fit_line(line, width) for line in question.rstrip().splitlines()]
     async with _keyboard(asyncio.get_running_loop()):
         print("", *lines, sep="\n", end=" ", file=sys.stderr, flush=True)
         return (await _read_line()).strip()

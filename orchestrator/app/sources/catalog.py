@@ -310,7 +310,7 @@ async def newest_scheduled_backup(
     if not any(host.name in cluster.remotes for host in cluster.inventory.masters):
         cluster.require_masters_connected()
     listings = await list_scheduled_backups(cluster)
-    all_backups = [backup for listing in listings.values() for backup in listing]
+    all_backups = [*listing for listing in listings.values()]
     searched = "the masters' backup directories"
     if unread := {host.name for host in cluster.inventory.masters} - {location.host for location in listings}:
         searched += f" (not read: {join_names(sorted(unread))})"

@@ -125,9 +125,7 @@ def require_late_allowed(plan: Plan, state: RunState, late: Collection[str]) -> 
 
 
 def _current_phase(plan: Plan, state: RunState) -> PhaseName:
-    return plan.phases[
-        last_started_phase(plan, [record for records in state.records.values() for record in records])
-    ].name
+    return plan.phases[last_started_phase(plan, [*records for records in state.records.values()])].name
 
 
 def _left_out_names(plan: Plan) -> tuple[str, ...]:

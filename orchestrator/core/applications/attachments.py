@@ -60,7 +60,7 @@ class AttachmentForecast:
             yield f"unknown: whether the disks of {join_names(sorted(self.silent_nodes))} are still attached there"
 
     def add_to(self, parking: Parking) -> Parking:
-        nodes = {node for moved in self.moved for node in moved.unrecorded}
+        nodes = {*moved.unrecorded for moved in self.moved}
         live = self._input.live
         stores = filter(None, (self._copy, live))
         has_disks = any(store.names(ATTACHMENT) or store.names("CSIDriver") for store in stores)

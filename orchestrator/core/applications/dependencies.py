@@ -40,7 +40,7 @@ def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 
 
 def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
-    gone_pods = {name for group in groups.by_workload.values() for name in group.gone}
+    gone_pods = {*group.gone for group in groups.by_workload.values()}
     for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"):
         for name, configuration in forecast_input.snapshot.items(kind):
             with forecast_input.failures.examining(f"webhook {name}"):

@@ -160,7 +160,7 @@ class DiskLocator:
     @cached_property
     def _masters_without_disks(self) -> set[str]:
         """A lost master is ordinary, and most masters run no applications."""
-        with_disks = {node for by_node in self.evidence.values() for node in by_node}
+        with_disks = {*by_node for by_node in self.evidence.values()}
         return set(self._input.masters) - with_disks
 
     def _by_mounts(self, node: str, evidence: DiskEvidence, mounts: Sequence[DiskUse]) -> DiskLocation | None:

@@ -378,9 +378,7 @@ def find_sidecars(forecast_input: ForecastInput, groups: PodGroups) -> dict[str,
     sidecars = {}
     for workload, group in groups.by_workload.items():
         with forecast_input.failures.examining(workload):
-            containers = [
-                container for spec in _specs(forecast_input, workload, group) for container in spec.initContainers
-            ]
+            containers = [*spec.initContainers for spec in _specs(forecast_input, workload, group)]
             names = [container.name for container in containers if container.restartPolicy == "Always"]
             if names:
                 sidecars[workload.name] = ",".join(dict.fromkeys(names))

@@ -344,7 +344,7 @@ class _Chooser:
         """Report the pods that may take a parked pod's resources, because the scheduler does not count that pod."""
         if not any(pod.node for pod in self.choice.pods):
             return
-        active = {name for group in self._groups.by_workload.values() for name in group.stored}
+        active = {*group.stored for group in self._groups.by_workload.values()}
         parked = {pod.name for pod in self.choice.pods}
         self.choice.unscheduled = (self._groups.unbound & active).difference(parked, removed)
 

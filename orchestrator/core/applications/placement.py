@@ -148,7 +148,7 @@ def _has_joined(forecast_input: ForecastInput, name: str) -> bool:
 def _departures(
     forecast_input: ForecastInput, deleted: Collection[str], staying: Collection[str]
 ) -> Iterator[ProtectiveWrite]:
-    taken = {cidr for name in staying for cidr in pod_cidrs(forecast_input.live, name)}
+    taken = {*pod_cidrs(forecast_input.live, name) for name in staying}
     for name in deleted:
         patch: dict[str, object] = {"status": None} if forecast_input.has_left(name) else {}
         if taken & pod_cidrs(forecast_input.snapshot, name):

@@ -25,6 +25,6 @@ def uses_live_range(forecast_input: ForecastInput, node: str) -> bool | None:
     new = pod_cidrs(forecast_input.live, node)
     if old == new:
         return False
-    addresses = [address for pod in forecast_input.pods_by_node.get(node, ()) for address in pod.addresses]
+    addresses = [*pod.addresses for pod in forecast_input.pods_by_node.get(node, ())]
     uses_new = has_any(new, addresses)
     return None if uses_new == has_any(old, addresses) else uses_new

@@ -18,7 +18,7 @@ def resize_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[H
         with forecast_input.failures.examining(workload):
             changes_by_pod = [list(_changes(forecast_input.snapshot, live, name)) for name in group.kept]
             if resized := list(filter(None, changes_by_pod)):
-                changes = sorted({change for changes in resized for change in changes})
+                changes = sorted({*changes for changes in resized})
                 what = f"will have the resize of {pluralize(len(resized), 'pod')} reverted: {join_names(changes)}"
                 yield Harm(EffectKind.RESIZE_REVERTED, str(workload), what)
 

@@ -88,7 +88,7 @@ class ServiceForecast:
         On a Node that has left, mark every pod: nothing else would ever take it out of its Service.
         """
         snapshot = self._forecast_input.snapshot
-        endpoints = [endpoint for group in self._endpoints.values() for endpoint in group]
+        endpoints = [*group for group in self._endpoints.values()]
         pods = {endpoint.pod for endpoint in endpoints if endpoint.pod in self._gone or endpoint.node in self._left}
         marks = {}
         for name in sorted(pods.difference(edited)):

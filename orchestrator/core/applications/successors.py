@@ -78,7 +78,7 @@ def match_successors(
             kept |= dict.fromkeys(_on_newer_nodes(forecast_input, live, {name: pods[name] for name in others}))
             continue
         # A pod whose Node has left would not start, so its place is taken first. A pending one has no endpoint.
-        free = [name for names in by_node.values() for name in names]
+        free = [*names for names in by_node.values()]
         free.sort(key=lambda name: (bool(places[name]), forecast_input.may_be_gone(places[name])))
         for name in others:
             if free and is_like(name, free[-1]):

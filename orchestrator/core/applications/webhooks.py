@@ -22,7 +22,7 @@ def irreplaceable_backends(snapshot: OutlineStore, removed: set[str]) -> set[str
             if all(_is_refused(pod, blockers, snapshot) for pod in pods):
                 stuck.append((hook, pods))
         if len(stuck) == len(down):
-            return {pod for _, pods in stuck for pod in pods}
+            return {*pods for _, pods in stuck}
         down = stuck
 
 

@@ -127,7 +127,7 @@ def describe_skipped(skipped: Iterable[Skipped]) -> list[str]:
         names.setdefault(skip.reason, []).append(skip.name)
     reasons = list(names)
     lines = [f"{join_names(names[reason])}: {printable(reason)}" for reason in reasons[:_MAX_REASONS]]
-    if rest := [name for reason in reasons[_MAX_REASONS:] for name in names[reason]]:
+    if rest := [*names[reason] for reason in reasons[_MAX_REASONS:]]:
         lines.append(f"{join_names(rest)}: other reasons")
     return lines
 

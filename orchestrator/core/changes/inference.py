@@ -205,7 +205,7 @@ class WriteInference:
                 outcome = _SUCCEEDED
             case _:
                 outcome = _ASSUMED
-        writes = [change for write in writes for change in self._single_key_writes(write)]
+        writes = [*self._single_key_writes(write) for write in writes]
         if outcome != _FAILED and writes:
             step = self._new_step(outcome)
             for write in writes:

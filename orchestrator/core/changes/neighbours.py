@@ -56,7 +56,7 @@ def find_neighbours(
     keys = {edit.key for edit in own}
     subjects = keys | {edit.release for edit in own if edit.release}
     action_of = {id(edit): action for action in actions for edit in action.edits}
-    listed = [edit for action in actions for edit in action.edits]
+    listed = [*action.edits for action in actions]
     listed.sort(key=lambda edit: edit.revision)
 
     def neighbour(edit: Edit, *, is_needed: bool = False) -> Neighbour:

@@ -93,7 +93,7 @@ def _listed_edits(inside: Sequence[Edit], actions: Sequence[Action], revisions: 
     ends = [edit for edit in listed if edit.revision in revisions]
     has_both_ends = {edit.revision for edit in ends} == {*revisions}
     if has_both_ends and (len(at_ends) == 1 or _are_records_of_one_release(ends)):
-        return [edit for edits in at_ends for edit in edits]
+        return [*edits for edits in at_ends]
     return listed
 
 

@@ -67,7 +67,7 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
 
 def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
     """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
-    used = {key for keys in (data.stored_with or {}).values() for key in keys}
+    used = {*keys for keys in (data.stored_with or {}).values()}
     needed = [each for each in data.served_with if each.key in used]
     current = facts.member.trust.key_fingerprints
     if replaced := replaced_keys(needed, current):

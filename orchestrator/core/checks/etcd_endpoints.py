@@ -33,7 +33,7 @@ def check_etcd_endpoints(inventory: Inventory, facts_by_host: Mapping[str, HostF
         )
     for facts in servers.values():
         yield from _check_etcd_servers(facts, inventory, facts_by_host)
-    if overrides := sorted({text for facts in servers.values() for text in facts.api.etcd_overrides}):
+    if overrides := sorted({*facts.api.etcd_overrides for facts in servers.values()}):
         yield warn(
             Check.ETCD_OVERRIDES,
             "",
@@ -51,7 +51,7 @@ def _check_etcd_servers(
     unverified = [url for url in urls if not _leads_to_any(url, facts, masters)]
     master_endpoints = _master_names_and_addresses(inventory, facts_by_host)
     configs = filter(None, (other.member.config for other in facts_by_host.values()))
-    ports = {port for config in configs for port in config.client_ports}
+    ports = {*config.client_ports for config in configs}
     doubted = [url for url in unverified if _points_outside_cluster(url, facts, master_endpoints)]
     if doubted:
         what = f"its API server uses {', '.join(doubted)}, which is not a master of the inventory"
@@ -119,8 +119,8 @@ def check_foreign_clients(
         host.name: facts_by_host[host.name].member.live for host in inventory.masters if host.name in facts_by_host
     }
     live = {name: member for name, member in masters.items() if member}
-    leased = {address for member in live.values() for address in member.api_servers}
-    connected = {address for member in live.values() for address in member.clients}
+    leased = {*member.api_servers for member in live.values()}
+    connected = {*member.clients for member in live.values()}
     serving = _foreign_addresses(leased & connected, own_addresses)
     for address in serving:
         what = (

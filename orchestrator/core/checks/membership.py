@@ -83,7 +83,7 @@ def _check_advertised_url(
     """
     address = url_host(etcd.peer_url)
     own = facts.machine.own_addresses
-    listed = {url for live in live_members for url in live.members.get(etcd.member, ())}
+    listed = {*live.members.get(etcd.member, ()) for live in live_members}
     listed = listed or set(etcd.initial_cluster.get(etcd.member, etcd.peer_url).split(","))
     remedy = "set its initial-advertise-peer-urls to the URL at which its peers reach it"
     if address == "localhost" and has_peers:

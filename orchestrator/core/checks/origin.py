@@ -48,7 +48,7 @@ def is_of_these_masters(
     snapshot: SnapshotFacts, masters: Sequence[HostFacts], metadata_text: bytes, *, has_their_ca: bool
 ) -> bool:
     """Decide without etcd's data, which may have been lost. Clusters may share a CA, so a peer URL must match too."""
-    recorded = {url for member in snapshot.members for url in member.peer_urls}
+    recorded = {*member.peer_urls for member in snapshot.members}
     is_listed = any(facts.member.config and facts.member.config.peer_url in recorded for facts in masters)
     return (has_their_ca and is_listed) or _records_our_ca(metadata_text, snapshot, masters)
 

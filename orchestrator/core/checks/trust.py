@@ -187,7 +187,7 @@ def _sides(groups: Sequence[Sequence[str]]) -> str:
 def _minority(groups: Sequence[Sequence[str]]) -> list[str]:
     """Return the hosts that differ from a majority, if there is one."""
     largest, *smaller = sorted(groups, key=len, reverse=True)
-    others = [host for group in smaller for host in group]
+    others = [*group for group in smaller]
     return others if len(others) < len(largest) else []
 
 

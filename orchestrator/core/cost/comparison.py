@@ -198,7 +198,7 @@ def count_objects(contents: Contents, rows: Iterable[ResourceCost] | None) -> tu
 def _merge_changes(resource: str, changes: Iterable[Changes]) -> Changes:
     parts = tuple(changes)
     max_names = MAX_EXTERNAL_NAMES if resource in EXTERNAL_RESOURCES else MAX_SAMPLE_NAMES
-    names = [name for part in parts for name in part.names]
+    names = [*part.names for part in parts]
     return Changes(total=sum(part.total for part in parts), names=tuple(names[:max_names]))
 
 

@@ -58,7 +58,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         now_s=observations.now_s,
         doubts=observations.doubts,
         search_notes=tuple(search_notes(observations)),
-        searched=tuple(sorted({place for earlier in observations.earlier.values() for place in earlier.places})),
+        searched=tuple(sorted({*earlier.places for earlier in observations.earlier.values()})),
         misplacements=tuple(find_misplacements(observations)),
         archives=observations.archives,
     )

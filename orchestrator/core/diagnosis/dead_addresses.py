@@ -14,7 +14,7 @@ from orchestrator.core.text import join_names
 
 def find_dead_addresses(observations: Observations) -> Iterator[Defect]:
     """Yield the defect, if there is one. Its repair is harmless: an API server that runs writes its key again."""
-    own = {address for facts in observations.api_servers for address in facts.machine.own_addresses}
+    own = {*facts.machine.own_addresses for facts in observations.api_servers}
     for host, lasting in _lasting_by_host(observations).items():
         if not lasting:
             continue

@@ -239,7 +239,7 @@ class _HostServices:
         name = url_host(endpoint.url)
         if name == "localhost" or is_loopback(name):  # each host has its own
             return not endpoint.answers
-        tries = [tried for host_health in self.observations.host_health.values() for tried in host_health.endpoints]
+        tries = [*host_health.endpoints for host_health in self.observations.host_health.values()]
         return not any(tried.answers for tried in tries if tried.url == endpoint.url)
 
     def _node(self) -> Service:

@@ -168,7 +168,7 @@ def _stop_before_upgrade(
     source: Source, recorded: Versions, observations: Observations, members: Sequence[Member]
 ) -> Source:
     hosts = observations.facts.values()
-    wal_images = [image for wal in _wals(observations, members) for image in wal.images]
+    wal_images = [*wal.images for wal in _wals(observations, members)]
     if not has_upgrade_begun(recorded, hosts, wal_images):
         return source
     can_undo = observations.can_restore_settings and has_newer_manifests(recorded, hosts)
@@ -225,7 +225,7 @@ def is_our_snapshot(observations: Observations, snapshot: ForeignSnapshot) -> An
     masters = observations.masters.values()
     if any(is_data_of_master(snapshot.facts, snapshot.root_ca_sha256, facts) for facts in masters):
         return True
-    recorded = {url for member in snapshot.facts.members for url in member.peer_urls}.union(snapshot.facts.nodes)
+    recorded = {*member.peer_urls for member in snapshot.facts.members}.union(snapshot.facts.nodes)
     ours = {facts.member.config.peer_url for facts in masters if facts.member.config}
     ours.update(host.node for host in observations.master_hosts)
     return None if ours & recorded else False

@@ -86,7 +86,7 @@ def read_scopes(resource: str, configuration: Object) -> list[WebhookScope]:
 
 def _scope(webhook: RequiredWebhook, entry: Object) -> WebhookScope:
     rules = entry.get("rules", ())
-    targets = [target for rule in rules for target in _targets(rule)]
+    targets = [*_targets(rule) for rule in rules]
     selector = entry.get("objectSelector", {})
     labels = dict(selector.get("matchLabels", {}))
     for expression in selector.get("matchExpressions", ()):

@@ -95,7 +95,7 @@ def covering[Entry: _ForResources](entries: Sequence[Entry], resource: str) -> l
 def decryption_keys(rules: Sequence[EncryptionRule], resource: str) -> set[str]:
     """Return `PROVIDER NAME` of each key with which the API server can read a resource."""
     applying = covering(rules, resource)
-    names = {key for rule in applying for key in rule.keys}
+    names = {*rule.keys for rule in applying}
     if not applying or not api_resource(resource):
         names.add(IDENTITY)
     return names

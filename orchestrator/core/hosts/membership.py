@@ -88,7 +88,7 @@ class Membership:
     @property
     def outsiders(self) -> list[str]:
         """The masters whose members run as another cluster."""
-        return [name for side in self.sides[1:] for name in side.masters]
+        return [*side.masters for side in self.sides[1:]]
 
     @property
     def started_anew(self) -> list[str]:

@@ -100,7 +100,7 @@ class AnsibleInventory:
         Raises UsageError if the groups form a cycle or exceed a size limit.
         """
         depths = dict.fromkeys(self.groups, 1) | {"all": 0}
-        children = {child for group in self.groups.values() for child in group.children}
+        children = {*group.children for group in self.groups.values()}
         pending: list[tuple[str, ...]] = [(name,) for name in self.groups if name not in children]
         reached: set[str] = set()
         entries = 0

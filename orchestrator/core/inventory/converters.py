@@ -103,7 +103,7 @@ def _draft_from_kubeone(
         host for pool in (control, *pools.values()) for host in _as_strings(pool.get("hostnames"))
     )
     masters = list(_kubeone_hosts(control, bastions))
-    workers = [host for pool in pools.values() for host in _kubeone_hosts(pool, bastions)]
+    workers = [*_kubeone_hosts(pool, bastions) for pool in pools.values()]
     left_out = [
         f"the workers {pool}: machine-controller creates them; add them under `workers`"
         for pool in as_mapping(values.get("kubeone_workers"))

@@ -116,7 +116,7 @@ def _is_group(key: object, value: object) -> bool:
 def _flatten(value: object) -> list[object]:
     """Undo a splat inside brackets, and `join`."""
     if isinstance(value, list):
-        return [item for part in value for item in _flatten(part)]
+        return [*_flatten(part) for part in value]
     if isinstance(value, str):
         return [part.strip() for part in re.split(r"[,\n]", value.strip(", \n"))]
     return [value]

@@ -227,7 +227,7 @@ def _ambiguous(problem: str, lists: HostLists, candidates: Sequence[Sequence[str
         addresses = [host.address for host in hosts_in(lists, masters)]
         workers = _worker_candidates(lists, masters)
         if len({frozenset(_networks(_parse(names[0])[1])) for names in workers}) <= 1:  # pools of one network
-            workers = [[name for names in workers for name in names]]
+            workers = [[*names for names in workers]]
         for names in workers:
             choices[GroupChoice(tuple(masters), tuple(names))] = addresses
     listed = ", ".join(f"{name} ({hosts[0].address}{', ...' if hosts[1:] else ''})" for name, hosts in lists.items())

@@ -42,7 +42,7 @@ class Patroni(PostgresSystem):
             with failures.examining(f"{self.name} {scope}"):
                 pods = pods_by_namespace[scope.partition("/")[0]]
                 members = {name: pod for name, pod in pods.items() if _is_member(pod, labels)}
-                owners = [owner for pod in members.values() for owner in pod.metadata.ownerReferences]
+                owners = [*pod.metadata.ownerReferences for pod in members.values()]
                 workloads = sorted({f"{owner.kind}/{owner.name}" for owner in owners})
                 instances = tuple(sorted(members))
                 yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))

@@ -214,7 +214,7 @@ class LeaderPlanner:
         if pod is None or instance not in leader.instances:
             return instance == leader.restored  # its operator recreates the pod
         replacements = [other for other in self._pods_named(leader, instance) if other.uid != pod.metadata.uid]
-        mounted = [name for other in replacements for name in other.volumes]
+        mounted = [*other.volumes for other in replacements]
         pvcs = {volume.inlined.persistentVolumeClaim.claimName for volume in pod.spec.volumes} - {""}
         volumes = [self.snapshot.get("PersistentVolume", name) for name in mounted]
         bound = {volume.spec.claimRef.name for volume in volumes if volume}

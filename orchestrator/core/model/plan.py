@@ -599,7 +599,7 @@ class Plan(Frozen):
 
     def steps_named(self, *names: str) -> list[Step]:
         """Return the steps with these names from all phases, pod steps included."""
-        numbered = [entry for name in set(names) for entry in self._steps_by_name.get(name, ())]
+        numbered = [*self._steps_by_name.get(name, ()) for name in set(names)]
         return [step for _, step in sorted(numbered)]
 
     @cached_property
@@ -792,7 +792,7 @@ def _migrate(plan: dict[str, Any]) -> None:
 
     That release is named after its commit. No other release's plans have a different layout.
     """
-    steps = [step for phase in plan["phases"] for step in phase["steps"]]
+    steps = [*phase["steps"] for phase in plan["phases"]]
     for action in (step["act"] for step in steps if step["act"]["kind"] == "script"):
         action["values"] = dict(zip(_ARGUMENT_NAMES.get(action["file"], ()), action["args"], strict=False))
     member_paths = {

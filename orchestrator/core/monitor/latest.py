@@ -152,7 +152,7 @@ def _check_versions(state: BackupState, latest: StoredBackup) -> Iterator[Proble
     assert metadata is not None
     data = StoredData(latest.file, minor_version(metadata.etcd_version), metadata.snapshot.size_bytes, is_snapshot=True)
     masters = [facts for facts in state.facts.values() if facts.member.config]
-    findings = [finding for facts in masters for finding in check_quota(facts, data)]
+    findings = [*check_quota(facts, data) for facts in masters]
     # During an upgrade, the data keeps the version of the oldest member, whichever member the backup is from.
     refusals = [blockers(list(check_etcd_version(facts, data))) for facts in masters]
     if refusals and all(refusals):

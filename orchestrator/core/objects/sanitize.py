@@ -169,7 +169,7 @@ def _clean_pod_spec(spec: Mapping[str, Json]) -> dict[str, Json]:
     The scheduler and the admission controllers set the node, the priority and the token volume again.
     """
     containers = [*(spec.get("initContainers") or ()), *(spec.get("containers") or ())]
-    mounts = [mount for container in containers for mount in _mounts(container)]
+    mounts = [*_mounts(container) for container in containers]
     token_volumes = {mount["name"] for mount in mounts if mount["mountPath"] == _ACCOUNT_MOUNT_PATH}
     cleaned = _without(spec, "nodeName", "priority", "ephemeralContainers")
     if spec.get("schedulerName") == parked_pods.SCHEDULER:  # no scheduler has this name; see `schedulers`

@@ -72,10 +72,10 @@ def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool
     """
     if inventory.api_hosts or inventory.left_out:
         return False
-    restored_urls = {url for master in masters for url in master.etcd.peer_urls.split(",")}
+    restored_urls = {*master.etcd.peer_urls.split(",") for master in masters}
     for master in masters:
         if live := master.facts.member.live:
-            old_urls = {url for urls in live.members.values() for url in urls}
+            old_urls = {*urls for urls in live.members.values()}
             if old_urls != restored_urls:
                 return False
     return all(map(_is_self_contained, masters))

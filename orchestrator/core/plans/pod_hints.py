@@ -79,14 +79,14 @@ class PodHints:
             self.pod_listing.parking is None
         ):  # nothing else would show a pod that is scheduled to this host after the plan
             return ALL_HOST_VOLUMES if self._has_host_volumes else ""
-        names = {name for pod in self.pod_listing.by_host.get(host.name, ()) for name in pod.volumes}
+        names = {*pod.volumes for pod in self.pod_listing.by_host.get(host.name, ())}
         return host_volume_words(self._volume_by_name[name] for name in names if name in self._volume_by_name)
 
     def _sidecar_words(self, host: Host) -> set[str]:
         sidecars = self.pod_listing.sidecars
         if not sidecars:
             return set()
-        starts = {start for pod in self.pod_listing.by_host.get(host.name, ()) for start in _name_starts(pod)}
+        starts = {*_name_starts(pod) for pod in self.pod_listing.by_host.get(host.name, ())}
         return {f"{start}={sidecars[start]}" for start in starts if start in sidecars}
 
 

@@ -205,8 +205,8 @@ class PodStopPlanner:
 def pods_stopped_in_outage(inventory: Inventory, pod_listing: PodListing) -> list[HostPod]:
     """Return the pods for which the control plane would wait, if the run started when the pods were listed."""
     workers = [worker for worker in _touched_workers(inventory) if _stops_in_outage(worker, pod_listing)]
-    chosen = {uid for uids in PodHints(pod_listing).chosen.values() for uid in uids}
-    pods = [pod for host in inventory.hosts_to_stop for pod in pod_listing.newer_pods(host)]
+    chosen = {*uids for uids in PodHints(pod_listing).chosen.values()}
+    pods = [*pod_listing.newer_pods(host) for host in inventory.hosts_to_stop]
     for worker in workers:
         pods += [pod for pod in pod_listing.newer_pods(worker) if pod.is_stateful or pod.uid in chosen]
     if _stops_for_volumes(inventory):

@@ -136,7 +136,7 @@ class RelistPlanner:
     def _spare_nodes(self, services: Sequence[ChangedService]) -> Iterator[str]:
         """Yield the workers that add capacity, unless an avoidable restart could mark a database as unready."""
         without_endpoints = [service for service in services if service.loses_all]
-        wanted = {node for service in without_endpoints for node in service.nodes}
+        wanted = {*service.nodes for service in without_endpoints}
         is_avoidable = self.inventory.policies.workers.restart is Restart.IF_NEEDED
         for node, worker in self._workers.items():
             has_database = any(pod.is_stateful for pod in self.pod_listing.by_host[worker.name])
@@ -182,7 +182,7 @@ class RelistPlanner:
                 yield pod_step(StepName.API_PROXY, host.name, "restart kube-proxy, so that it relists", _unit(host), 0)
 
     def _newer_dns_pods(self, host: Host) -> list[str]:
-        dns = {uid for service in self._dns for uid in service.newer}
+        dns = {*service.newer for service in self._dns}
         return [pod.uid for pod in self.pod_listing.by_host.get(host.name, ()) if pod.uid in dns]
 
     def _keeps_dns(self, master: Host, phase: Phase) -> bool:

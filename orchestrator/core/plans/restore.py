@@ -213,7 +213,7 @@ class RestorePlanner:
 
     def _down(self) -> Phase:
         together = len(self.masters) > 1
-        steps = [step for machine in self.machines for step in self.services.down_steps(machine, together=together)]
+        steps = [*self.services.down_steps(machine, together=together) for machine in self.machines]
         return make_phase(PhaseName.DOWN, tuple(steps), barrier=self.services.all_down_probe(self.machines))
 
     def _keep(self) -> Phase:
@@ -243,7 +243,7 @@ class RestorePlanner:
         return volumes_phase(self.inventory.policies.volumes, self.masters, context, held)
 
     def _start(self) -> Phase:
-        steps = [step for master in self.masters for step in self._start_steps(master)]
+        steps = [*self._start_steps(master) for master in self.masters]
         barrier = Probe(
             looks=tuple(
                 Query(host=master.name, call=self._verification_query(master, master.etcd.gateway_url))
@@ -324,7 +324,7 @@ class RestorePlanner:
     def _api(self) -> Phase:
         api = ApiStartPlanner(self.distro, self.run)
         steps = [step for master in self.masters for step in (*self._steps_before_api(master), *api.steps(master))]
-        steps += [step for host in self.api_hosts for step in api.steps(host)]
+        steps += [*api.steps(host) for host in self.api_hosts]
         if stops_every_controller(self.inventory, after_move(self.strategy.snapshot, self.move), self.facts_by_host):
             gone = tuple(self.move.gone_nodes) if self.move else ()
             steps += LeasePlanner(self.distro, self.run, self.strategy.expected.revision, gone).steps(self.machines)
@@ -351,7 +351,7 @@ class RestorePlanner:
 
     def _release(self) -> Phase:
         names = self._peer_names
-        steps = [step for host in self.api_hosts for step in self.services.unhold_steps(host)]
+        steps = [*self.services.unhold_steps(host) for host in self.api_hosts]
         hosts_keeping_entries: list[str] = []
         for master in self.masters:
             missing = missing_names(master.facts, names)

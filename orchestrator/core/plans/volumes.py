@@ -125,7 +125,7 @@ def _master_environment(master: Master) -> dict[str, str]:
 def hook_note(steps: Sequence[Step]) -> str:
     """Return a note for readers of the plan that lists the hook's environment variables."""
     hooks = [step.act for step in steps if isinstance(step.act, Hook | LocalHook)]
-    names = {name for hook in hooks for name in hook.env}
+    names = {*hook.env for hook in hooks}
     listed = ", ".join(sorted(names - {PLAN_PATH_ENV}))
     return f"its environment has {listed}; {PLAN_PATH_ENV} is the path of a file with this whole plan"
 

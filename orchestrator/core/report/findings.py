@@ -40,7 +40,7 @@ def group_findings(
                 join_names([finding.host for finding in group if finding.host] or group[0].hosts) or CLUSTER_LABEL,
                 group[0],
             )
-        if omitted := [finding for group in groups[len(shown) :] for finding in group]:
+        if omitted := [*group for group in groups[len(shown) :]]:
             summary = f"the same on {join_names([finding.host for finding in omitted])}; {overflow_hint}"
             yield f"{len(omitted):,} more", omitted[0].model_copy(update={"what": summary})
 

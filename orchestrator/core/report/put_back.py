@@ -106,7 +106,7 @@ class PutBackPlan(Suggesting):
             yield f"{host}: {counts}; its archive is {age} old ({format_utc(saved_s)})"
         if self.not_in_archive:
             yield f"{join_names(self.not_in_archive)}: not in the archive"
-        choices = [choice for host_choices in self.choices.values() for choice in host_choices.values()]
+        choices = [*host_choices.values() for host_choices in self.choices.values()]
         if any(choice.reason.can_override for choice in choices):
             yield f"the other differences are not known to be a fault; to revert them: --override {Check.FILES_DIFFER}"
         if not choices:

@@ -219,7 +219,7 @@ def _exit_outcome(code: int, log: str) -> ActionOutcome:
 
 
 def all_records(records: RecordsByHost) -> list[ActionRecord]:
-    return [record for on_host in records.values() for record in on_host]
+    return [*on_host for on_host in records.values()]
 
 
 def begun(records: Iterable[ActionRecord]) -> list[ActionRecord]:

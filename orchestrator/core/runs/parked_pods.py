@@ -22,7 +22,7 @@ def planned_pods(plan: Plan) -> tuple[ParkedPod, ...]:
 
 
 def planned_queries(plan: Plan, file: str) -> list[Query]:
-    queries = [query for phase in plan.phases for query in phase.queries]
+    queries = [*phase.queries for phase in plan.phases]
     return [query for query in queries if _runs_file(query, file)]
 
 

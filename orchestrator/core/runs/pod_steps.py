@@ -12,7 +12,7 @@ HELD_ADVICE = "if its kubelet is still stopped once an API server is ready, `res
 
 
 def pod_steps(plan: Plan, name: StepName) -> list[Step]:
-    steps = [step for phase in plan.phases for step in phase.pod_steps]
+    steps = [*phase.pod_steps for phase in plan.phases]
     return [step for step in steps if step.name == name]
 
 

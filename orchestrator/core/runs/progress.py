@@ -142,7 +142,7 @@ def _staggered(steps: Sequence[Step]) -> Iterator[tuple[Sequence[Step], float]]:
         else:
             at_once.append(step)
     yield at_once, 0.0
-    yield [step for host_steps in waiting.values() for step in host_steps], STAGGER_S
+    yield [*host_steps for host_steps in waiting.values()], STAGGER_S
 
 
 def batchable_step_count(steps: Sequence[Step], records: RecordsByHost, *, time_has_passed: bool) -> int:
@@ -221,8 +221,8 @@ def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: st
     has_unverified = any(result.is_unverified for result in failures)
     if phase is PhaseName.START and has_unverified and not has_unreachable:
         return _unverified_error(text, run, has_exited=any(result.has_exited for result in failures))
-    unreachable = [host for result in failures for host in result.unreachable]
-    slow = [host for result in failures for host in result.slow]
+    unreachable = [*result.unreachable for result in failures]
+    slow = [*result.slow for result in failures]
     return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
 
 

@@ -86,7 +86,7 @@ def _revert_probe(probe: object, old: object) -> Tree | None:
 
 def _volumes(spec: Tree, recorded: Tree) -> list[Tree]:
     containers = entries(spec, "containers") + entries(spec, "initContainers")
-    mounted = {name for container in containers for name in _by_name(container, "volumeMounts")}
+    mounted = {*_by_name(container, "volumeMounts") for container in containers}
     volumes = _by_name(spec, "volumes") | _by_name(recorded, "volumes")
     return [volume for name, volume in volumes.items() if name in mounted]
 

@@ -224,7 +224,7 @@ def describe_relay(relay: Relay, masters: Sequence[str], sender: str = LAPTOP) -
     """Describe how the snapshot gets to all masters. ``sender`` is the master that already has it, if any."""
     chains = first_chains(masters, relay.pairs, sender)
     forwarded = [" -> ".join((chain.sender or "this laptop", *chain.hosts)) for chain in chains if chain.links]
-    direct_hosts = [host for chain in chains if not chain.links for host in chain.hosts]
+    direct_hosts = [*chain.hosts for chain in chains if not chain.links]
     compression = "uncompressed" if relay.packing is TransferCompression.NONE else f"compressed with {relay.packing}"
     notes = []
     if forwarded:

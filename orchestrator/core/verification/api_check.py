@@ -69,12 +69,12 @@ class ApiCheckResult(Frozen):
     @property
     def silent_nodes(self) -> set[str]:
         """The Nodes that did not renew their lease. Their status may still be the snapshot's."""
-        listed = {name for server in self.fully_queried for name in server.nodes}
+        listed = {*server.nodes for server in self.fully_queried}
         return listed - self.renewed_nodes
 
     @property
     def renewed_nodes(self) -> set[str]:
-        return {name for server in self.fully_queried for name in server.renewed}
+        return {*server.renewed for server in self.fully_queried}
 
     @property
     def next_step(self) -> NextStep | None:
@@ -104,7 +104,7 @@ def evaluate_api_servers(
     api_names = {name: api_resource(name) for name in expected}
     checked = [server for server in responses if server.is_fully_queried]
     served = _served_resources(checked)
-    refused = {api_name for server in checked for api_name in server.errors}
+    refused = {*server.errors for server in checked}
     counted = {name for name in expected if api_names[name] in served}
     unlistable = {name for name in expected if api_names[name] in refused}
     uncounted = expected.keys() - counted - unlistable if checked else set()
@@ -136,14 +136,14 @@ def _passing_nodes(plan: Plan, checked: Sequence[ApiServerResponses]) -> set[str
     """Return the workers' Nodes that have joined or left since the snapshot. An autoscaler removes such machines."""
     if plan.placement is None or plan.snapshot is None:
         return set()
-    later = {name for server in checked for name in server.nodes}.difference(plan.snapshot.nodes)
+    later = {*server.nodes for server in checked}.difference(plan.snapshot.nodes)
     nodes = {*later, *plan.placement.kept_nodes, *plan.placement.left_nodes}
     return nodes.difference(host.node for host in plan.inventory.hosts_to_stop)
 
 
 def _node_warnings(plan: Plan, checked: Sequence[ApiServerResponses]) -> Iterator[str]:
     listed = _passing_nodes(plan, checked).intersection(name for server in checked for name in server.nodes)
-    renewed = {name for server in checked for name in server.renewed}
+    renewed = {*server.renewed for server in checked}
     if silent := sorted(listed - renewed):
         advice = "if a machine is gone, delete its Node, unless a cloud controller does"
         yield f"these Nodes joined or left after the snapshot, and are silent: {join_names(silent)}; {advice}"
@@ -160,7 +160,7 @@ def _blind_nodes(plan: Plan, checked: Sequence[ApiServerResponses]) -> list[str]
     """Such a kubelet stays Ready, but its watches wait for a revision that is far ahead."""
     if not plan.kind.replaces_data or plan.bump is not None:
         return []
-    renewed = {name for server in checked for name in server.renewed}
+    renewed = {*server.renewed for server in checked}
     handled = {host.node for host in plan.inventory.hosts if host not in plan.inventory.skipped}
     return sorted(renewed - handled)
 
@@ -315,8 +315,8 @@ def _nodes_down(plan: Plan, checked: Sequence[ApiServerResponses], excluded_node
 
     The status is stale if no watch delivered a renewal of the Node's lease.
     """
-    renewed = {name for server in checked for name in server.renewed}
-    listed = {name for server in checked for name in server.nodes}
+    renewed = {*server.renewed for server in checked}
+    listed = {*server.nodes for server in checked}
     reached = {host.node: host for host in plan.inventory.hosts if host.name in plan.host_keys}
     for name in sorted(listed - excluded_nodes):
         statuses = (server.nodes.get(name, "Ready") for server in checked)

@@ -51,7 +51,7 @@ def read_balancer(texts: Mapping[str, str], pods: Collection[StaticPod]) -> Bala
     for pod in _balancer_pods(pods):
         interfaces.update(_kube_vip_addresses(pod))
     ports = frozenset(map(int, re.findall(r"(?m)^\s*(?:bind|listen)\s+(?:\S*:)?(\d{1,5})\b(?!\.)", settings)))
-    programs = {name for pod in _balancer_pods(pods) for name in _PROGRAM.findall(pod.text)}
+    programs = {*_PROGRAM.findall(pod.text) for pod in _balancer_pods(pods)}
     return Balancer(
         paths=paths | {pod.path for pod in _balancer_pods(pods)},
         interfaces=interfaces,
@@ -154,7 +154,7 @@ class BalancerEditor:
         targets = list(filter(None, map(_TARGET.fullmatch, lines)))
         dead = [target for target in targets if not self.move.heirs.keys().isdisjoint(_names(target))]
         living = [target for target in targets if target not in dead]
-        listed = {name for target in living for name in _names(target)}
+        listed = {*_names(target) for target in living}
         labels = {target["label"] for target in living}
         adapted = [target[0] for target in living]
         for each in self.move.successors:

@@ -56,7 +56,7 @@ def _with_shared_addresses(masters: Mapping[str, LostMaster]) -> dict[str, LostM
     # An address that several API servers advertise is a balancer's, or belongs to the master whose etcd has it.
     counts = Counter(master.advertised for master in masters.values())
     shared = {address for address, count in counts.items() if count > 1}
-    virtual = {address for master in masters.values() for address in master.balancer.interfaces}
+    virtual = {*master.balancer.interfaces for master in masters.values()}
     return {
         host: replace(master, foreign=frozenset(virtual | (shared - {url_host(master.peer_url)})))
         for host, master in masters.items()

@@ -38,7 +38,7 @@ def host_mounts(pod: Pod) -> Iterator[Mount]:
 def evaluate_mounts(pods: Iterable[StaticPod]) -> dict[str, bool]:
     """Return whether each path that the pods mount is configuration for one of them. A balancer's always is."""
     parsed = [parse_pod(pod.text, pod.path) for pod in pods if pod.text]
-    mounts = [mount for pod in parsed for mount in host_mounts(pod)]
+    mounts = [*host_mounts(pod) for pod in parsed]
     configuration = {mount.path for mount in mounts if mount.is_configuration}
     evaluated = {path: path in configuration for path in sorted(mount.path for mount in mounts)}
     return evaluated | dict.fromkeys(BALANCER_DIRECTORIES, True)

@@ -47,7 +47,7 @@ def _split(value: str) -> list[str]:
 
 
 def environment_texts(tree: FileTree, settings: UnitSettings) -> list[str]:
-    return [text for pattern in settings["EnvironmentFiles"] for text in tree.glob(pattern).values()]
+    return [*tree.glob(pattern).values() for pattern in settings["EnvironmentFiles"]]
 
 
 def format_properties(settings: UnitSettings) -> str:

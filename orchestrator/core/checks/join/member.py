@@ -82,7 +82,7 @@ def _conflicting_member(facts: HostFacts, peers: Sequence[HostFacts], live: Live
     healthy, or if there are several matches.
     """
     own = _member_identifiers(facts)
-    healthy = {name for peer in peers for name in _member_identifiers(peer)}
+    healthy = {*_member_identifiers(peer) for peer in peers}
     matches = [(key, *urls) for key, urls in live.members.items() if has_started(key, urls) and own & {key, *urls}]
     matches.sort(key=lambda names: names[0] in own)  # sort the failed member last, so that the error names the other
     return next((names[0] for names in matches if len(matches) > 1 or healthy.intersection(names)), "")
@@ -168,7 +168,7 @@ def _initial_cluster_differs(facts: HostFacts, live: LiveMember) -> bool:
     etcd = facts.member.config
     listed = set(etcd.initial_cluster.values()) if etcd else set()
     own_urls = etcd.peer_urls.split(",") if etcd else [""]
-    return {url for urls in live.members.values() for url in urls}.union(own_urls) != listed
+    return {*urls for urls in live.members.values()}.union(own_urls) != listed
 
 
 def _voters_without(facts: HostFacts, live: LiveMember) -> int:

@@ -161,7 +161,7 @@ def check_endpoint(
         what = f"the cluster's endpoint was {lost.endpoint}, a master's own address: it will become {move.endpoint}"
         remedy = "change `server:` in every kubeconfig, or add the old address to a new master and plan again"
         yield warn(Check.API_ENDPOINT, "", what, remedy)
-    own = {address for machine in machines for address in machine.facts.machine.own_addresses}
+    own = {*machine.facts.machine.own_addresses for machine in machines}
     reachable = {address for address in own if not is_loopback(address)}
     hosts: dict[Finding, list[str]] = {}
     for host, view in views.items():

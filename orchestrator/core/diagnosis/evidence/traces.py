@@ -95,7 +95,7 @@ class Traces:
         broken |= {member.host for member in self.state.members if member.fault or not member.serves}
         if not broken:
             harmful = [defect for defect in self.state.defects if defect.weight is not Weight.SUSPECT]
-            broken = {host for defect in harmful for host in defect.hosts}
+            broken = {*defect.hosts for defect in harmful}
             broken |= {service.host for service in failing}
         return [host for host in self.settings if host in broken]
 

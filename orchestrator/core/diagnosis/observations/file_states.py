@@ -86,7 +86,7 @@ class FileStates:
 def flag_files(settings: MasterSettings) -> set[str]:
     """Return the files that a host's flags refer to. Skip kubelet's, because one is needed only for bootstrap."""
     components = [component for name, component in settings.components.items() if name != KUBELET]
-    return {path for component in components for path in input_files(component.flags or ())}
+    return {*input_files(component.flags or ()) for component in components}
 
 
 def _key_pairs(settings: MasterSettings) -> Iterator[tuple[str, str]]:

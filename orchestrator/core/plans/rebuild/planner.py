@@ -86,7 +86,7 @@ class RebuildPlanner:
         return step.host not in self.changes or step.name == StepName.STOP_HOLD
 
     def _extend(self, phase: Phase, further: Sequence[Step]) -> Phase:
-        added = [step for machine in self.machines for step in self._steps(phase.name, machine)]
+        added = [*self._steps(phase.name, machine) for machine in self.machines]
         last = [step for step in further if step_phase(step.name) is phase.name]
         if phase.name in (PhaseName.STOP, PhaseName.DOWN):
             steps = (*filter(self._can_run_before_install, phase.steps), *added, *last)

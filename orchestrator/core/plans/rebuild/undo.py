@@ -67,7 +67,7 @@ def with_files_undone(kind: PlanKind, target: UndoTarget, phases: tuple[Phase, .
         phases = tuple(_without_starting_them(target, phase) for phase in phases)
     adapted = []
     for phase in phases:
-        first = [step for machine in machines for step in _steps(kind, target, phase.name, machine)]
+        first = [*_steps(kind, target, phase.name, machine) for machine in machines]
         first += (step for machine in survivors for step in _kubeconfig_steps(kind, target, phase.name, machine))
         adapted.append(phase.model_copy(update={"steps": (*first, *phase.steps)}))
     return tuple(adapted)

@@ -145,7 +145,7 @@ def _list_paths(target: UndoTarget, hosts: Sequence[str]) -> str:
 
 def _require_same_members(target: UndoTarget, lacking: Sequence[str]) -> None:
     """Raise RefusedError unless etcd lists exactly the inventory's masters, which replace the ``lacking`` hosts."""
-    expected = {url for master in target.masters for url in master.etcd.peer_urls.split(",")}
+    expected = {*master.etcd.peer_urls.split(",") for master in target.masters}
     for live in filter(None, (master.facts.member.live for master in target.masters)):
         differing = [name for name, urls in live.members.items() if expected.isdisjoint(urls)]
         if differing or len(live.members) != len(target.masters):

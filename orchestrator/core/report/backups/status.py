@@ -27,7 +27,7 @@ class ScheduleStatus(Summary, Suggesting):
         return RefusedError(f"the backups are critical: {printable(describe_problem(self.verdict.problems[0]))}")
 
     def lines(self) -> Lines:
-        lines = [line for status in self.state.statuses.values() for line in _master_lines(status)]
+        lines = [*_master_lines(status) for status in self.state.statuses.values()]
         if lines or self.rebuild.secrets:
             lines.append(("rebuild", self.rebuild.summary))
         if self.verdict.latest:

@@ -110,7 +110,7 @@ def _change_lines(change: ActionChange, action: ActionEntry) -> Iterator[str]:
         return
     details = [change.note] if change.note else []
     shown = change.fields if len(change.fields) <= _MAX_FIELDS else change.fields[: _MAX_FIELDS // 2]
-    details += [line for field in shown for line in _field_lines(field)]
+    details += [*_field_lines(field) for field in shown]
     if hidden := len(change.fields) - len(shown):
         details.append(f"and {hidden:,} more fields; see --diff")
     if len(details) == 1:

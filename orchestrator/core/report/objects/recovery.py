@@ -175,7 +175,7 @@ def _changed_field_lines(created: Sequence[RecoveryItem]) -> Iterator[tuple[str,
     if created:
         yield "changes", "created objects will get a new UID, creation time and status"
     for resource, group in groupby(created, key=lambda item: kubectl_resource(item.key)):
-        paths = sorted({path for item in group for path in item.changed_fields})
+        paths = sorted({*item.changed_fields for item in group})
         if paths:
             yield "", f"{resource}: {', '.join(paths)}"
 

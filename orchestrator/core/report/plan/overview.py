@@ -177,7 +177,7 @@ def _rebuild_lines(plan: Plan) -> Lines:
     machines = [("" if number else "machines", text) for number, text in enumerate(changes)]
     if not plan.rebuilt_hosts:
         return (*machines, ("files", "none will be written: every master already has its files"))
-    paths = {path for host in plan.rebuilt_hosts.values() for path in host.paths}
+    paths = {*host.paths for host in plan.rebuilt_hosts.values()}
     directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
     origin = f"as saved at {plan.rebuild.taken_at_utc}"
     if plan.rebuild.is_derived:

@@ -443,7 +443,7 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
 
 def _describe_removal(plan: Plan) -> str:
     """List the masters, because after a smaller `--on` the others keep their schedule."""
-    steps = [step for phase in plan.phases for step in phase.steps]
+    steps = [*phase.steps for phase in plan.phases]
     hosts = [step.host for step in steps if step.name == StepName.COMMIT_END_TIMER]
     return f"removed: the schedule on {join_names(hosts)}; existing backups were kept"
 
@@ -468,9 +468,7 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
         outage_s = result.full_outage_s
         span = "until the controllers elected their leaders"
     elif api and api.barrier:
-        value_names = {
-            name for query in api.barrier.looks if isinstance(query.call, Script) for name in query.call.values
-        }
+        value_names = {*query.call.values for query in api.barrier.looks if isinstance(query.call, Script)}
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
         span = "until the API servers were ready"
         span += " and the controllers were running" if has_controllers else ""
@@ -501,6 +499,6 @@ def _describe_workers(plan: Plan, result: RunResult) -> str:
 
 def masters_keeping_hosts_entries(plan: Plan) -> tuple[str, ...]:
     """Return the masters whose hosts file keeps the lines that this run added to resolve peer names."""
-    steps = [step for phase in plan.phases for step in phase.steps]
+    steps = [*phase.steps for phase in plan.phases]
     removed = {step.host for step in steps if step.name == StepName.RELEASE_HOSTS}
     return tuple(step.host for step in steps if step.name == StepName.RESOLVE_HOSTS and step.host not in removed)
