@@ -14,6 +14,7 @@ import asyncssh
 from orchestrator.adapters.liveness import LoginStage
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.known_hosts import HostKeyCheck
+from orchestrator.adapters.ssh.old_hosts import adapt_rsa_signatures
 from orchestrator.adapters.ssh.passwords import WrongPasswordError
 from orchestrator.adapters.ssh.ping import call_on_bytes
 from orchestrator.adapters.ssh.route import Endpoint
@@ -109,15 +110,8 @@ class LoginDialogue(HostKeyCheck):
         raise error_class(Failure.LOGIN, f"{label}: login refused: {refusal}") from error
 
     def begin_auth(self, username: str) -> None:
-        """Treat a host that announces no signature algorithms (RFC 8308) as `ssh` does: it knows RSA only with SHA-1.
-
-        asyncssh would try only SHA-2. PubkeyAcceptedAlgorithms still decides whether SHA-1 is allowed.
-        """
-        if getattr(self.connection, "_server_sig_algs", True):  # asyncssh has no public way to read them
-            return
-        for key in self.offered_keys:
-            if b"ssh-rsa" in key.sig_algorithms:
-                key.sig_algorithms = (b"ssh-rsa",)
+        assert self.connection is not None
+        adapt_rsa_signatures(self.connection, self.offered_keys)
 
     def public_key_auth_requested(self) -> None:
         """Record that all keys have been offered, and that the host would take another."""

@@ -24,6 +24,7 @@ log = logging.getLogger(__name__)
 SYSTEM_CONFIG = Path("/etc/ssh/ssh_config")
 
 _ALWAYS_PRINTED = frozenset(("hostname", "port", "user"))
+_SIGNATURE_OPTIONS = ("casignaturealgorithms", "pubkeyacceptedalgorithms", "pubkeyacceptedkeytypes")
 
 _OptionValues = dict[str, list[str]]
 _Lookup = tuple[tuple[str, ...], str, str | None, int | None, str]
@@ -77,11 +78,16 @@ def _settings_from_openssh(
     defaults, builder = _openssh_defaults(ssh), SettingsBuilder(address, user, port)
     for name, values in dump.items():
         # `ssh -G` also prints OpenSSH's defaults. Drop them so that ours apply, such as the ciphers in arguments.py.
-        is_configured = name in _ALWAYS_PRINTED or values != defaults.get(name)
+        is_configured = name in _ALWAYS_PRINTED or values != defaults.get(name) or _allows_sha1(name, values)
         if is_configured and not name.startswith("canonical"):  # the printed host name is already canonical
             with contextlib.suppress(ValueError):  # a keyword that only OpenSSH has: `PubkeyAuthentication unbound`
                 builder.add(name, _split_words(name, values))
     return builder.build()
+
+
+def _allows_sha1(option: str, values: list[str]) -> bool:
+    """Older versions of `ssh` allow SHA-1 signatures by default, so old hosts work there without a setting."""
+    return option in _SIGNATURE_OPTIONS and "ssh-rsa" in values[0].split(",")
 
 
 @cache

@@ -1,4 +1,7 @@
-"""Logging in with an RSA key to a host that accepts only SHA-1. The host is a stand-in: asyncssh's own server."""
+"""Logging in to old hosts with an RSA key. The hosts are stand-ins: asyncssh's own server."""
+
+import os
+import shutil
 
 import asyncssh
 import pytest
@@ -13,23 +16,21 @@ from orchestrator.core.inventory.inventory import Host, Role
 from tests.integration.ssh.conftest import inventory
 
 
-@pytest.mark.parametrize("announces_algorithms", [True, False])
-@pytest.mark.parametrize(("setting", "is_accepted"), [("PubkeyAcceptedAlgorithms +ssh-rsa", True), ("", False)])
-async def test_sha1_is_used_only_if_the_config_allows_it(
-    tmp_path, monkeypatch, announces_algorithms, setting, is_accepted
-):
+@pytest.fixture(autouse=True)
+def _no_agent(monkeypatch):
     monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
-    if not announces_algorithms:  # like OpenSSH before 7.2
-        monkeypatch.setattr(asyncssh.SSHServerConnection, "_send_ext_info", lambda _: None)
-    make_key(tmp_path / "key", kind="rsa")
-    host_key = make_key(tmp_path / "host_key")
-    config = tmp_path / "config"
+
+
+async def is_accepted(directory, setting, **server_options):
+    make_key(directory / "key", kind="rsa")
+    host_key = make_key(directory / "host_key")
+    config = directory / "config"
     config.write_text(f"{setting}\n")
     async with asyncssh.listen(
         "127.0.0.1",
-        server_host_keys=[tmp_path / "host_key"],
-        authorized_client_keys=str(tmp_path / "key.pub"),
-        pubkey_signature_algs=["ssh-rsa"],
+        server_host_keys=[directory / "host_key"],
+        authorized_client_keys=str(directory / "key.pub"),
+        **server_options,
     ) as server:
         host = Host(
             name="old",
@@ -37,18 +38,39 @@ async def test_sha1_is_used_only_if_the_config_allows_it(
             address="127.0.0.1",
             node="old",
             port=server.get_port(),
-            key=str(tmp_path / "key"),
+            key=str(directory / "key"),
             host_key=(host_key.strip(),),
             config=str(config),
         )
-        endpoint = resolve_host_endpoint(host, inventory(host))
-        dialogue = LoginDialogue(endpoint, LoginScope(), 15, key_sufficed=False)
-        login = log_in(dialogue, None, None, keepalive_s=10, must_answer=False)
-        if is_accepted:
-            connection, _ = await login
-            assert connection.get_extra_info("username")
-            connection.close()
-            await connection.wait_closed()
-        else:
-            with pytest.raises(SshError, match="login refused"):
-                await login
+        dialogue = LoginDialogue(resolve_host_endpoint(host, inventory(host)), LoginScope(), 15, key_sufficed=False)
+        try:
+            connection, _ = await log_in(dialogue, None, None, keepalive_s=10, must_answer=False)
+        except SshError as error:
+            if "login refused" not in error.detail:
+                raise
+            return False
+        connection.close()
+        await connection.wait_closed()
+        return True
+
+
+@pytest.mark.parametrize("announces_algorithms", [True, False])
+@pytest.mark.parametrize(("sign", "expected"), [("+", True), ("-", False)])
+async def test_sha1_is_used_only_if_the_config_allows_it(tmp_path, monkeypatch, announces_algorithms, sign, expected):
+    if not announces_algorithms:  # like OpenSSH before 7.2
+        monkeypatch.setattr(asyncssh.SSHServerConnection, "_send_ext_info", lambda _: None)
+    setting = f"PubkeyAcceptedKeyTypes {sign}ssh-rsa"
+    assert await is_accepted(tmp_path, setting, pubkey_signature_algs=["ssh-rsa"]) is expected
+
+
+async def test_sha1_is_used_if_the_laptops_ssh_allows_it_by_default(tmp_path, monkeypatch):
+    older_ssh = tmp_path / "ssh"
+    older_ssh.write_text(f'#!/bin/sh\nexec "{shutil.which("ssh")}" -o PubkeyAcceptedKeyTypes=+ssh-rsa "$@"\n')
+    older_ssh.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    assert await is_accepted(tmp_path, "", pubkey_signature_algs=["ssh-rsa"])
+
+
+async def test_openssh_7_4_gets_sha2_although_it_announces_only_sha1(tmp_path, monkeypatch):
+    monkeypatch.setattr("asyncssh.connection._get_server_sig_algs", lambda _: [b"ssh-ed25519", b"ssh-rsa"])
+    assert await is_accepted(tmp_path, "PubkeyAcceptedKeyTypes -ssh-rsa", server_version="OpenSSH_7.4p1 Debian-10")
