@@ -18,7 +18,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.file_status import exists
 from orchestrator.formats import FormatError, check_format
 
 JOURNAL_FORMAT = 1
@@ -90,7 +89,7 @@ def read_journal(directory: Path) -> Iterator[dict[str, Any]]:
 
     - ``torn``: a line was truncated.
     - ``damaged``: a line does not match its checksum.
-    - ``unreadable``: all events of an attempt are in a format that this release does not know.
+    - ``unreadable``: the file cannot be read, or an attempt has a format that this release does not know.
     """
     is_readable = True
     for event in _read_events(directory / "journal.jsonl"):
@@ -106,9 +105,13 @@ def read_journal(directory: Path) -> Iterator[dict[str, Any]]:
 
 
 def _read_events(path: Path) -> Iterator[dict[str, Any]]:
-    if not exists(path):
+    try:
+        lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
+    except FileNotFoundError, NotADirectoryError:
         return
-    lines = path.read_text(encoding="utf-8-sig", errors="replace").split("\n")
+    except OSError as error:  # a run must go on: its state is on the hosts
+        yield {"kind": "unreadable", "reason": f"cannot read {path}: {error.strerror}"}
+        return
     events = [_parse_line(line) for line in lines[:-1]]
     for number, event in enumerate(events, start=1):
         next_event = events[number] if number < len(events) else None

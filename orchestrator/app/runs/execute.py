@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.adapters.file_status import exists
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
@@ -424,7 +423,7 @@ def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHo
     async def run(hook: LocalHook, name: str) -> ActionOutcome:
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
         plan_path = directory / WHOLE_PLAN_FILE
-        if not exists(plan_path):
+        if not plan_path.exists():
             plan_path = directory / "plan.json"
         env = inherited | hook.env | {PLAN_PATH_ENV: str(plan_path)}
         return await run_local_command(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)

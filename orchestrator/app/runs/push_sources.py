@@ -5,10 +5,10 @@ because it may be executed on another laptop than the one that made the plan.
 """
 
 import asyncio
+import os
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.push_source import FileSource, RemoteSource
 from orchestrator.app.runs.extension import RunExtension
@@ -88,7 +88,7 @@ class PushSources:
         """
         assert self.plan.tool is not None
         path = Path(self.plan.tool.path)
-        source = _open_if_exists(path)
+        source = _open_if_readable(path)
         if source and (self.is_first_attempt or await source.sha256(source.size_bytes) == self.plan.tool.sha256):
             return source
         text = f"{path}, which this run copies to the masters, is not on this laptop; put it there, and resume"
@@ -96,12 +96,12 @@ class PushSources:
 
     async def _from_laptop(self, sha256: str) -> FileSource | None:
         """Return the local snapshot if its sha256 matches. Raises UsageError if the operator gave the wrong file."""
-        path = self.snapshot or Path(self.plan.snapshot_address)  # for a remote address, is_file() is false
-        if not is_file(path):
+        path = self.snapshot or Path(self.plan.snapshot_address)  # a remote address names no local file
+        source = _open_if_readable(path)
+        if source is None:
             if self.snapshot:
-                raise UsageError(f"the snapshot {path} does not exist", suggest_listing(path))
+                raise UsageError(f"the snapshot {path} does not exist, or is not readable", suggest_listing(path))
             return None
-        source = FileSource(path)
         is_verified = self.is_first_attempt and self.snapshot  # the plan was made from this file a moment ago
         if is_verified:
             return source
@@ -139,5 +139,8 @@ class PushSources:
         return self._file
 
 
-def _open_if_exists(path: Path) -> FileSource | None:
-    return FileSource(path) if is_file(path) else None
+def _open_if_readable(path: Path) -> FileSource | None:
+    """Treat an unreadable file like a missing one: the plan may name a file of another operator."""
+    if path.is_file() and os.access(path, os.R_OK):
+        return FileSource(path)
+    return None

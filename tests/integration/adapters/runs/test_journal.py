@@ -31,6 +31,11 @@ def test_events_are_read_in_order(directory: Path) -> None:
     ]
 
 
+def test_journal_that_cannot_be_read_does_not_raise(tmp_path: Path) -> None:
+    (tmp_path / "journal.jsonl").mkdir()
+    assert [event["kind"] for event in read_journal(tmp_path)] == ["unreadable"]
+
+
 def test_later_attempt_appends_to_same_file(directory: Path) -> None:
     journal = FileJournal(directory, lambda: AT_UTC)
     journal.write("attempt", attempt="2-c3d4")

@@ -67,6 +67,14 @@ def test_missing_local_snapshot_comes_from_master_that_has_it(strategy: Strategy
     assert masters["master-2"].queries[0].values["path"].endswith(f"/{plan.run}/snapshot.db")
 
 
+def test_snapshot_that_cannot_be_examined_comes_from_a_master() -> None:
+    overlong = "/" + "x" * 300  # it stands in for a closed directory, which would not stop root
+    plan = run_without_its_file("aided").model_copy(update={"snapshot_path": overlong})
+    masters = {name: Master(has_snapshot=True) for name in plan.masters}
+    source = asyncio.run(push_sources_on_resume(plan, masters).open(push_of(plan)))
+    assert source.size_bytes == push_of(plan).size_bytes
+
+
 @pytest.mark.parametrize("strategy", ["aided", "manual"])
 def test_missing_local_snapshot_on_no_master_is_refused(strategy: StrategyName) -> None:
     plan = run_without_its_file(strategy)
