@@ -28,6 +28,7 @@ async def is_accepted(directory, setting, **server_options):
     config.write_text(f"{setting}\n")
     async with asyncssh.listen(
         "127.0.0.1",
+        port=0,
         server_host_keys=[directory / "host_key"],
         authorized_client_keys=str(directory / "key.pub"),
         **server_options,

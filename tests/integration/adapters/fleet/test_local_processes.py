@@ -14,6 +14,9 @@ from orchestrator.adapters.fleet.local_processes import LocalProcesses
 from orchestrator.ports import TaskLostError
 from tests.support.watching import TIMEOUT_S, started, wait_until
 
+# The other thread is xdist's, and the children do not use it.
+pytestmark = pytest.mark.filterwarnings("ignore:This process .* is multi-threaded")
+
 
 def shout(text: str) -> str:
     return f"{text.upper()} {'x' * 200_000}"  # more than a pipe holds
@@ -74,7 +77,7 @@ async def test_timed_out_task_can_clean_up(tmp_path: Path) -> None:
 
 async def test_cancelled_task_can_clean_up(tmp_path: Path) -> None:
     task = asyncio.create_task(run_task(hang, str(tmp_path / "state"), TIMEOUT_S))
-    while not (tmp_path / "state").exists():
+    while not task.done() and not (tmp_path / "state").exists():
         await asyncio.sleep(0.05)
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
