@@ -7,7 +7,7 @@ import tarfile
 import zipfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import IO, cast
+from typing import IO, Self, cast
 
 from orchestrator.reasons import InvalidValueError
 
@@ -48,6 +48,17 @@ class _HeaderReader:
         return data
 
 
+class _StrictEntry(tarfile.TarInfo):
+    """tarfile takes an invalid header, such as one with a negative size, for the end, and would hide the rest."""
+
+    @classmethod
+    def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
+        try:
+            return super().fromtarfile(archive)
+        except tarfile.InvalidHeaderError as error:  # type: ignore[attr-defined]  # the stubs lack it
+            raise InvalidValueError("an entry has an invalid header") from error
+
+
 def walk_tar(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | None]]:
     """Yield each entry, with its content if it is a regular file. The content can be read until the next entry.
 
@@ -55,11 +66,14 @@ def walk_tar(file: IO[bytes]) -> Iterator[tuple[tarfile.TarInfo, IO[bytes] | Non
     """
     reader = _HeaderReader(file, _MAX_TAR_HEADER_BYTES)
     # Without `stream`, tarfile keeps every entry for a later look-up by name.
-    with tarfile.TarFile(fileobj=cast(IO[bytes], reader), stream=True) as archive:
+    with tarfile.TarFile(fileobj=cast(IO[bytes], reader), stream=True, tarinfo=_StrictEntry) as archive:
         while entry := archive.next():
             _check_headers(archive, entry)
+            content = archive.extractfile(entry) if entry.isfile() else None
             with reader.between_headers():
-                yield entry, archive.extractfile(entry) if entry.isfile() else None
+                yield entry, content
+            if content:
+                content.close()  # frees its buffer
 
 
 def _check_headers(archive: tarfile.TarFile, entry: tarfile.TarInfo) -> None:

@@ -47,6 +47,8 @@ _DECOMPRESSORS: dict[bytes, tuple[str, Callable[[Any], Any]]] = {
     XZ: ("xz", lzma.LZMAFile),
 }
 _CHUNK_BYTES = 1 << 20
+_HEADER_BUFFER_BYTES = 8 << 10
+"""A walk through an archive skips from header to header, and would read Python's default of 128 KiB at each."""
 _MAX_UNPACKED_BYTES = 64 << 30
 """The size limit for an unpacked snapshot. etcd advises against databases above 8 GiB."""
 _MAX_NESTING = 8
@@ -146,7 +148,7 @@ def unpack(source: Path, target: Path, name: str) -> list[SkippedMember]:
     """
     skipped = SkippedContent(name)
     try:
-        with source.open("rb") as file:
+        with source.open("rb", buffering=_HEADER_BUFFER_BYTES) as file:
             snapshot_count = 0
             for member_name, snapshot in _find_snapshots(file, skipped):
                 snapshot_count += 1
