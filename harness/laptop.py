@@ -18,6 +18,8 @@ PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_nam
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
 _ROOT = Path(__file__).parents[1]
+_ASYNCSSH_OF_RELEASES = "asyncssh==2.24.1"
+"""The version that the earlier releases were tested with. The first of them use internals that have changed since."""
 _RUN_COMMANDS = (
     *("restore", "apply", "resume", "restart-workers", "abort", "rollback", "finish"),
     *("join", "reinit", "put-back"),
@@ -182,5 +184,7 @@ def with_release(laptop: Laptop, commit: str) -> Laptop:
     source.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit, "orchestrator", "templates", "inventories"], cwd=_ROOT)
     subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
+    install = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
+    subprocess.run([*install, "--target", source, _ASYNCSSH_OF_RELEASES], check=True)
     program = (sys.executable, "-W", "ignore", "-m", "orchestrator")
     return replace(laptop, home=home, program=program, variables={"PYTHONPATH": str(source)})
