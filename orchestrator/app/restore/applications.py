@@ -16,6 +16,7 @@ from orchestrator.core.applications.earlier_restore import with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.kept_pods import may_keep_pods
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.cost.comparison import stopped_at_latest
 from orchestrator.core.hosts.history import is_of_other_cluster
@@ -85,9 +86,13 @@ def _input_without_live_objects(
     lost_nodes = {host.node for host in lost_hosts} | replaced_masters
     restores_volumes = policies.volumes is not Volumes.NONE
     inherited = checked.predecessor.parking if checked.predecessor else Parking()
+    evidence = LiveEvidence(
+        may_be_restored=is_after_restore(checked, costing), rolled_back=checked.prepared.rolled_back
+    )
     return ForecastInput(
         snapshot=scan.outlines,
         now_s=now_s,
+        evidence=evidence,
         pods_by_node=pods_by_node,
         unstarted_pods=workloads.unstarted,
         disks_by_node=disks_by_node,
@@ -101,12 +106,9 @@ def _input_without_live_objects(
         restarted_nodes=_restarted_nodes(cluster),
         rebooted_nodes=worker_nodes if policies.workers.restart is Restart.REBOOT else (),
         restores_volumes=restores_volumes,
-        has_member=False,
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(_own_masters(checked), master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
-        may_be_restored=is_after_restore(checked, costing),
-        rolled_back=checked.prepared.rolled_back,
         inherited=inherited,
     )
 
@@ -122,28 +124,25 @@ async def _add_live_objects(
     scan = checked.scan
     own = _own_masters(checked)
     try:
-        live, note = await read_live(cluster, checked, own, costing, workloads.pods, began_s)
+        live, lag = await read_live(cluster, checked, own, costing, workloads.pods, began_s)
     except ResponseError as error:
-        live = None
-        note = str(error)
-    if live:
+        evidence = forecast_input.evidence.missing(str(error))
+    else:
+        evidence = replace(forecast_input.evidence, is_from_member=live.has_base_of(scan.outlines))
+        evidence = evidence.current(live) if lag is None else evidence.lagging(live, lag)
         if _needs_keys(scan, live):
             found = await collect_master_keys(cluster, avoids_sudo_log=True)  # they only refine a sentence
             if found.keys:
                 scan.outlines.decrypt = found.decrypt
         live.decrypt = scan.outlines.decrypt
-    forecast_input = replace(
-        forecast_input,
-        live=live,
-        live_note=note,
-        unread_changed_pods=_count_unread_pods(scan.outlines, live, costing),
-        has_member=live is not None and live.has_base_of(scan.outlines),
-    )
+    unread_count = _count_unread_pods(scan.outlines, evidence.objects, costing)
+    forecast_input = replace(forecast_input, evidence=evidence, unread_changed_pods=unread_count)
     forecast_input = with_earlier_restore(forecast_input, costing.cost, open_restore(checked))
     member = own.get(costing.cost.compared_with)
-    if live and member and forecast_input.has_member and may_keep_pods(forecast_input):
-        successors = await read_successors(cluster, member, costing, scan.outlines, live)
-        forecast_input = replace(forecast_input, live=live.with_changes(successors))
+    if evidence.objects and member and evidence.is_from_member and may_keep_pods(forecast_input):
+        successors = await read_successors(cluster, member, costing, scan.outlines, evidence.objects)
+        evidence = replace(forecast_input.evidence, objects=evidence.objects.with_changes(successors))
+        forecast_input = replace(forecast_input, evidence=evidence)
     return _skip_departed(cluster, forecast_input)
 
 

@@ -43,8 +43,6 @@ async def forecast_leaders(
         evidence = replace(evidence, live=forecast.live)
     if is_after_restore(checked, costing):
         evidence = replace(evidence, is_current=False)
-        if forecast.live is None:  # nothing shows whether the hosts have caught up with that restore
-            forecast = replace(forecast, is_live_outdated=True)
     placed = forecast.placed or snapshot
     placed.decrypt = snapshot.decrypt
     reverts_volumes = cluster.inventory.policies.volumes is not Volumes.NONE

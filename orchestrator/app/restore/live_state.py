@@ -42,8 +42,8 @@ async def read_live(
     costing: DetailedCost,
     host_pods: Mapping[str, Sequence[HostPod]],
     began_s: float,
-) -> tuple[OutlineStore, str]:
-    """Return the live objects, and why they may lack the last writes. Raises ResponseError.
+) -> tuple[OutlineStore, str | None]:
+    """Return the live objects, and why they may lack the last writes, unless they have all. Raises ResponseError.
 
     The time limit counts from ``began_s``, when the comparison with the live keys began.
     """
@@ -54,14 +54,14 @@ async def read_live(
         live = await _read_changes(cluster, member, checked, costing, pods)
         # A member without any Namespace has started empty, and knows nothing of the applications.
         if live.names("Namespace") or not scan.outlines.names("Namespace"):
-            return live, "" if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
+            return live, None if member.member.has_quorum else f"{member.host} has no quorum, and may lack them"
     if source.has_last_writes:
         return scan.outlines, "the salvaged data may lack them"
     if source.salvage_losses:
         raise ResponseError("no master has later data")
     replay = source.replay
     if replay and replay.ends_in_live_wal and replay.revision == replay.end_revision:
-        return scan.outlines, replay.end_note
+        return scan.outlines, replay.end_note or None
     live, host = await _read_disk(cluster, checked, masters.values(), pods, began_s)
     return live, f"the database on {host} may lack them"
 

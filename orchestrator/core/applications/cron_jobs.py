@@ -62,7 +62,8 @@ def _resumption_harms(forecast_input: ForecastInput, name: str) -> Iterator[Harm
 
 def _was_scheduled(forecast_input: ForecastInput, name: str) -> bool:
     """Return False in a rollback if the restore has left the CronJob suspended, or has deleted it."""
-    return forecast_input.rolled_back is None or name in forecast_input.rolled_back.cron_jobs
+    rolled_back = forecast_input.evidence.rolled_back
+    return rolled_back is None or name in rolled_back.cron_jobs
 
 
 def _repetition_harm(forecast_input: ForecastInput, name: str, run: _Run, *, writes_secrets: bool) -> Harm:
@@ -87,8 +88,8 @@ def _has_succeeded(forecast_input: ForecastInput, name: str, run_s: int) -> bool
 def _forgotten_run(forecast_input: ForecastInput, traces: JobTraces, name: str, cron_job: Outline) -> _Run | None:
     """Return the last run that the snapshot lacks. Where nothing shows the runs, the last one that was due counts."""
     known_s = last_run_s(cron_job)
-    if forecast_input.rolled_back:  # a run that the restore has only skipped has not happened
-        known_s = max(known_s, forecast_input.rolled_back.cron_jobs.get(name, 0))
+    if rolled_back := forecast_input.evidence.rolled_back:  # a run that the restore has only skipped has not happened
+        known_s = max(known_s, rolled_back.cron_jobs.get(name, 0))
     ran_s = traces.last_run_s.get(name, 0)
     live_object = forecast_input.live_object("CronJob", name)
     if live_object:

@@ -58,8 +58,7 @@ class DiskLocator:
     def __init__(self, forecast_input: ForecastInput, groups: PodGroups) -> None:
         self._input = forecast_input
         self._groups = groups
-        # Live objects show the present only if they are complete, and no earlier restore has replaced them.
-        self._is_current = forecast_input.has_current_objects and not forecast_input.may_be_restored
+        self._is_current = forecast_input.evidence.shows_present
         nodes = {*(forecast_input.live or forecast_input.snapshot).names("Node"), *forecast_input.workers}
         self.silent_nodes = nodes.difference(forecast_input.disks_by_node)
         self.evidence: dict[CsiDisk, dict[str, DiskEvidence]] = defaultdict(lambda: defaultdict(DiskEvidence))
@@ -187,7 +186,7 @@ class DiskLocator:
         # Nothing can contradict a record that is current, is of an unreachable host, or is being changed.
         if self._is_current or node not in self._input.disks_by_node or record.device is None:
             return as_recorded
-        is_recent = self._input.live is not None and not self._input.may_be_restored
+        is_recent = self._input.evidence.continues_snapshot
         # kubelet's files confirm an older record, unless other disks have come or gone on that Node since.
         if evidence.uses and (is_recent or node not in self._nodes_with_moves):
             return as_recorded  # its host has only rebooted

@@ -48,12 +48,14 @@ def recreated_deployments(store: OutlineStore) -> set[str]:
 def with_earlier_restore(forecast_input: ForecastInput, cost: Cost, open_run: str | None) -> ForecastInput:
     """Add what an earlier restore has left. ``open_run`` is an unfinished run that may have replaced the data."""
     forecast_input = replace(forecast_input, parked_before=tuple(_parked_before(forecast_input)))
+    evidence = forecast_input.evidence
     if forecast_input.parked_before:
-        forecast_input = replace(forecast_input, may_be_restored=True)
-    if forecast_input.live is None or not forecast_input.may_be_restored:
+        evidence = replace(evidence, may_be_restored=True)
+        forecast_input = replace(forecast_input, evidence=evidence)
+    if evidence.objects is None or not evidence.may_be_restored:
         return forecast_input
     if lag := _describe_lag(forecast_input, cost, open_run):
-        return replace(forecast_input, live_note=lag, is_live_outdated=True)
+        return replace(forecast_input, evidence=evidence.outdated(lag))
     return forecast_input
 
 
@@ -75,7 +77,7 @@ def _parked_before(forecast_input: ForecastInput) -> Iterator[ParkedPod]:
     if live is None:
         running = {pod.uid for pod in forecast_input.running_pods()}
         for parked in forecast_input.inherited.pods:
-            if forecast_input.may_be_restored and parked.uid not in running:
+            if forecast_input.evidence.may_be_restored and parked.uid not in running:
                 yield parked.model_copy(update={"rivals": ()})
         return
     scheduler = SCHEDULER.encode()
@@ -89,7 +91,7 @@ def _parked_before(forecast_input: ForecastInput) -> Iterator[ParkedPod]:
 
 def unbound_running_pods(forecast_input: ForecastInput) -> list[str]:
     """Return the UIDs of the running pods that must not run twice, unless the live objects bind them to their hosts."""
-    if not forecast_input.may_be_restored:
+    if not forecast_input.evidence.may_be_restored:
         return []
     recreated = recreated_deployments(forecast_input.snapshot)
     uids = []

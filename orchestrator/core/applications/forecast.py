@@ -67,7 +67,7 @@ class ApplicationForecast:
         live: The live objects, from which some writes take their values.
         placed: The snapshot with the Nodes and pods that ``placement`` keeps. ``writes`` apply to that.
         deferred: The writes that keep newer PVs, if the run makes them, and the copy lacks them.
-        is_live_outdated: Whether the live objects are an earlier restore's, with which the hosts have not caught up.
+        is_live_outdated: See `LiveEvidence.may_be_outdated`.
     """
 
     applications: Applications
@@ -113,7 +113,13 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
     applications = Applications(
         effects=tuple(effects), unknown=tuple(failures.lines), may_lack_workers=True, restored=restored
     )
-    return ApplicationForecast(applications, known, tuple(writes), errors=tuple(failures.errors.values()))
+    return ApplicationForecast(
+        applications,
+        known,
+        tuple(writes),
+        errors=tuple(failures.errors.values()),
+        is_live_outdated=forecast_input.evidence.may_be_outdated,
+    )
 
 
 def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
@@ -194,7 +200,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         placement=forecast_input.placement,
         placed=forecast_input.snapshot,
         deferred=tuple(deferred),
-        is_live_outdated=forecast_input.is_live_outdated,
+        is_live_outdated=forecast_input.evidence.may_be_outdated,
     )
 
 
@@ -343,10 +349,10 @@ def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Se
     if unwatched := unwatched_stateful_sets(forecast_input, groups):
         yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
     if forecast_input.live is None:
-        yield f"unknown: changes that are not visible in the running pods, because {forecast_input.live_note}"
+        yield f"unknown: changes that are not visible in the running pods, because {forecast_input.evidence.reason}"
         yield UNSEEN_WORKERS
-    elif forecast_input.live_note:
-        yield f"unknown: the latest changes, because {forecast_input.live_note}"
+    elif not forecast_input.evidence.has_last_writes:
+        yield f"unknown: the latest changes, because {forecast_input.evidence.reason}"
     if count := forecast_input.unread_changed_pods:
         yield f"unknown: whether a resize will be reverted in {pluralize(count, 'changed pod')} (too slow to read)"
     if unreadable := _describe_unreadable(forecast_input):

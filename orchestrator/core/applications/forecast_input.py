@@ -4,10 +4,11 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from orchestrator.core.applications.failures import ForecastFailures
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import NO_EDITS, CopyScope, NewerObjects
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
 from orchestrator.core.model.parking import ParkedPod, Parking
 from orchestrator.core.model.placement import Placement
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -21,8 +22,6 @@ class ForecastInput:
     """The snapshot, and what is known about the live cluster.
 
     Attributes:
-        live: The live objects, or None if no member has them. Newer pods may be missing: the hosts report those.
-        live_note: Why ``live`` is None, or why it may lack the last writes.
         pods_by_node: The pods of each host that has responded.
         unstarted_pods: The UIDs of the pods on those hosts for which no container was ever created.
         snapshot_s: When the snapshot was taken, or 0 if that is unknown.
@@ -34,23 +33,17 @@ class ForecastInput:
         lost_nodes: The Nodes of the hosts that the operator has declared lost.
         restarted_nodes: The Nodes on which the run stops even the pods that are in the snapshot.
         restores_volumes: Whether the run has a pause or a hook for the volumes.
-        has_member: Whether ``live`` comes from a member, from which the run can read the newer Nodes again.
         placement: What ``snapshot`` already has from the live objects: see `placement`.
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
-        may_be_restored: Whether an earlier restore may have replaced the live data. Then ``live`` does not show which
-            pods run, even if it is current.
-        is_live_outdated: Whether the hosts have not caught up with that restore, so that ``live`` proves nothing.
-        rolled_back: In a rollback, what its restore had restored. Only what has happened since counts.
         inherited: The parking of the open run that this restore takes over.
-        parked_before: The pods that are parked in the live data. Without ``live``, the pods that may be parked.
+        parked_before: The pods that are parked in the live data. Without live objects, the pods that may be parked.
     """
 
     snapshot: OutlineStore
     now_s: float
-    live: OutlineStore | None = None
-    live_note: str = ""
+    evidence: LiveEvidence = field(default_factory=LiveEvidence)
     unread_changed_pods: int = 0
     pods_by_node: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
     unstarted_pods: Collection[str] = ()
@@ -65,26 +58,21 @@ class ForecastInput:
     restarted_nodes: Collection[str] = ()
     rebooted_nodes: Collection[str] = ()
     restores_volumes: bool = False
-    has_member: bool = True
     placement: Placement | None = None
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
-    may_be_restored: bool = False
-    is_live_outdated: bool = False
-    rolled_back: RestoredObjects | None = None
     inherited: Parking = field(default_factory=Parking)
     parked_before: tuple[ParkedPod, ...] = ()
     failures: ForecastFailures = field(default_factory=ForecastFailures)
 
     @property
-    def has_current_objects(self) -> bool:
-        """Whether ``live`` is certainly complete. If it is not, the hosts may show newer changes."""
-        return self.live is not None and not self.live_note
+    def live(self) -> OutlineStore | None:
+        return self.evidence.objects
 
     @property
     def defers_newer_objects(self) -> bool:
-        return self.scope.newer_objects is NewerObjects.LATE and self.has_member
+        return self.scope.newer_objects is NewerObjects.LATE and self.evidence.is_from_member
 
     @property
     def silent_nodes(self) -> set[str]:
@@ -94,7 +82,9 @@ class ForecastInput:
 
     def is_newer(self, live_object: Outline) -> bool:
         """Return False for an object that the restore of an older snapshot has recreated, after it had been deleted."""
-        return not self.may_be_restored or live_object.metadata.creationTimestamp.seconds >= self.snapshot_s
+        if not self.evidence.may_be_restored:
+            return True
+        return bool(live_object.metadata.creationTimestamp.seconds >= self.snapshot_s)
 
     def live_object(self, kind: str, name: str) -> Outline | None:
         """Return the live object of that name. Its UID may differ from the snapshot's."""
@@ -130,7 +120,7 @@ class ForecastInput:
 
     def has_left(self, node: str) -> bool:
         """Return whether a Node of the snapshot is gone. If its host responds, only the object was deleted."""
-        return node not in self.pods_by_node and self.is_deleted("Node", node) and not self.may_be_restored
+        return node not in self.pods_by_node and self.is_deleted("Node", node) and self.evidence.continues_snapshot
 
     def may_be_gone(self, node: str) -> bool:
         """Return whether a pod that is bound to this Node might never start."""

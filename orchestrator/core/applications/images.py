@@ -54,7 +54,7 @@ def _declared_images(forecast_input: ForecastInput, newer: HostPod, controller: 
     live_object = forecast_input.live_object("Pod", f"{newer.namespace}/{newer.name}")
     if live_object and live_object.metadata.uid == newer.uid:
         return _images(live_object.spec)
-    if controller and forecast_input.has_current_objects:
+    if controller and forecast_input.evidence.has_last_writes:
         return _images(controller.spec.template.spec)
     return {}
 

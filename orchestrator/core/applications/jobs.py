@@ -104,6 +104,7 @@ class _UnfinishedJob:
         self.must_repeat = self.cron_job in secret_writers.cron_jobs
         self.writes_secrets = self.cron_job is None and name in secret_writers.jobs
         self.forecast_input = forecast_input
+        self.evidence = forecast_input.evidence
         self.name = name
         self.job = job
         self.group = groups.by_workload[Workload("Job", name)]
@@ -177,12 +178,12 @@ class _UnfinishedJob:
 
     def _was_restored(self) -> bool:
         """Return False in a rollback if the backup lacked the Job, so that it has not run since."""
-        restored = self.forecast_input.rolled_back
+        restored = self.evidence.rolled_back
         return restored is None or self.name in restored.jobs or self.name in restored.suspended_jobs
 
     def _has_had_time_to_run(self) -> bool:
         """Return False in a rollback unless the restore has let the Job run."""
-        restored = self.forecast_input.rolled_back
+        restored = self.evidence.rolled_back
         return restored is None or self.name in restored.jobs
 
     def _was_suspended(self) -> bool:
@@ -191,7 +192,7 @@ class _UnfinishedJob:
 
     def _live_suspension(self) -> SuspensionCause:
         """Return why the live Job is suspended. If a restore is repeated, the first one may have done that."""
-        if self.forecast_input.may_be_restored and not self.forecast_input.rolled_back:
+        if self.evidence.may_be_restored and not self.evidence.rolled_back:
             return SuspensionCause.UNKNOWN
         return SuspensionCause.SUSPENDED
 
@@ -208,9 +209,9 @@ class _UnfinishedJob:
         is missing        that no pod has ever started              no
         is missing        anything else                             yes
         """
-        if not self._has_had_time_to_run() or (self.live_object and self.forecast_input.has_current_objects):
+        if not self._has_had_time_to_run() or (self.live_object and self.evidence.has_last_writes):
             return False
-        if self.forecast_input.rolled_back:  # the restore has terminated these pods, so only its own ones count
+        if self.evidence.rolled_back:  # the restore has terminated these pods, so only its own ones count
             return not (self.live_object or self.group.kept or self.group.newer)
         waiting = set(filter(self._is_waiting, self.pods))
         has_lost_pod = bool(self.gone - waiting)
@@ -257,7 +258,7 @@ class _UnfinishedJob:
         # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
         forecast_input = self.forecast_input
         has_cron_job = self._is_cron_job_restored() and not forecast_input.is_deleted("CronJob", self.cron_job or "")
-        if not has_cron_job or forecast_input.may_be_restored or forecast_input.rolled_back or self._may_be_working():
+        if not has_cron_job or self.evidence.may_be_restored or self.evidence.rolled_back or self._may_be_working():
             return self._hold(SuspensionCause.DELETED)
         return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
 

@@ -35,7 +35,7 @@ from orchestrator.kubernetes.scheduling import is_declared_barrier, tolerates
 
 def may_keep_pods(forecast_input: ForecastInput) -> bool:
     """Return whether any pod could stay, whatever the live objects are."""
-    is_excluded = forecast_input.may_be_restored or forecast_input.restores_volumes
+    is_excluded = forecast_input.evidence.may_be_restored or forecast_input.restores_volumes
     return forecast_input.scope.moved_pods and not (is_excluded or why_no_pods(forecast_input))
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping
 from orchestrator.core.applications.attachments import AttachmentForecast
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME
@@ -35,7 +36,7 @@ def forecast_later_moves(
 ) -> tuple[Applications, list[ProtectiveWrite]]:
     """``restored`` has the changed VolumeAttachments, and what they refer to."""
     live = restored.with_changes(changes)
-    forecast_input = ForecastInput(restored, now_s, live, scope=scope, failures=failures)
+    forecast_input = ForecastInput(restored, now_s, LiveEvidence().current(live), scope=scope, failures=failures)
     forecast = AttachmentForecast(forecast_input)
     forecast.examine(PodGroups(forecast_input), failures)
     if restored.unreadable or live.unreadable:

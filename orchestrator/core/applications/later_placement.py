@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_moves import Values
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.placement import with_placement
 from orchestrator.core.applications.pod_ranges import pod_cidrs
 from orchestrator.core.applications.scope import CORRECTIONS
@@ -69,11 +70,16 @@ def later_nodes(
     joined = {recorded.etcd_key("Node", name): recorded.value("Node", name) for name in recorded.names("Node")}
     live = restored.with_changes({**gone, **joined})
     running = dict.fromkeys(set(absent).difference(departed), ())
-    forecast_input = ForecastInput(restored, 0, live, pods_by_node=running, scope=CORRECTIONS, placement=plan.placement)
+    evidence = LiveEvidence().current(live)
+    forecast_input = ForecastInput(
+        restored, 0, evidence, pods_by_node=running, scope=CORRECTIONS, placement=plan.placement
+    )
     if plan.placement and plan.placement.deferred_nodes and plan.placement.is_after_restore:  # it has recorded all
         taken_utc = plan.cost.snapshot_clock_utc if plan.cost else None
         snapshot_s = to_unix_time(taken_utc) if taken_utc else 0
-        forecast_input = replace(forecast_input, may_be_restored=True, snapshot_s=snapshot_s)
+        forecast_input = replace(
+            forecast_input, evidence=replace(evidence, may_be_restored=True), snapshot_s=snapshot_s
+        )
     placed = with_placement(forecast_input).snapshot
     values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
     for name, csi_node in recorded.items("CSINode"):

@@ -10,6 +10,7 @@ from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.jobs import job_harms
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
@@ -73,9 +74,8 @@ def later_jobs(
     forecast_input = ForecastInput(
         restored,
         now_s,
-        _presumed_live_objects(restored, changes, now_s),
+        LiveEvidence(may_be_restored=is_after_restore).current(_presumed_live_objects(restored, changes, now_s)),
         restores_volumes=plan.inventory.policies.volumes is not Volumes.NONE,
-        may_be_restored=is_after_restore,
     )
     writers = plan.applications.restored.secret_writers
     harms = [*job_harms(forecast_input, PodGroups(forecast_input), writers), *cron_job_harms(forecast_input, writers)]

@@ -41,7 +41,7 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     """Report the newer Nodes that `placement` does not keep."""
     what = "joined after the snapshot, and will lose its labels, taints and pod CIDR"
     known = {*forecast_input.snapshot.names("Node"), *forecast_input.created("Node")}
-    if not forecast_input.has_current_objects:
+    if not forecast_input.evidence.has_last_writes:
         for name in set(forecast_input.workers) - known:
             yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
     omitted = forecast_input.omitted_nodes()
@@ -90,7 +90,7 @@ def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
 
 
 def _is_ready(forecast_input: ForecastInput, name: str) -> bool:
-    if forecast_input.live is None or not forecast_input.has_current_objects or forecast_input.may_be_restored:
+    if forecast_input.live is None or not forecast_input.evidence.shows_present:
         return False
     return is_ready(forecast_input.live, name)
 
@@ -131,7 +131,7 @@ def _restrictions(node: Outline) -> set[str]:
 def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     """Report the pods that may have a replacement on a host that the run does not query or wait for."""
     omitted = forecast_input.omitted_nodes()
-    if not omitted or forecast_input.has_current_objects:  # those show where each replacement pod is
+    if not omitted or forecast_input.evidence.has_last_writes:  # those show where each replacement pod is
         return
     nodes = join_names(sorted(omitted))
     for workload, group in groups.by_workload.items():

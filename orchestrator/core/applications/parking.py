@@ -152,7 +152,7 @@ def _on_hosts(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[_New
     for workload, group in groups.by_workload.items():
         for pod in group.newer:
             yield _host_pod(pod, groups.running[pod.uid], workload)
-    if forecast_input.has_current_objects and not forecast_input.may_be_restored:
+    if forecast_input.evidence.shows_present:
         return
     # A pod between two crashes has no container, but it has its volumes, and starts again.
     for node, pods in forecast_input.pods_by_node.items():
@@ -204,7 +204,7 @@ def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
     if live is None:
         return
     running = {f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods()}
-    if forecast_input.may_be_restored:  # the running pod of that name may be another pod
+    if forecast_input.evidence.may_be_restored:  # the running pod of that name may be another pod
         running.clear()
     known = {(node, uid) for node, uids in groups.known_by_node.items() for uid in uids}
     volume_by_pvc = volumes_by_pvc(live)
@@ -266,7 +266,7 @@ class _Chooser:
         if name in self._newer.by_name or pod.metadata.uid not in self._on_hosts:
             return True
         # Only its logs are left. Without an earlier restore, that means that it has crashed or finished.
-        return self._forecast_input.may_be_restored and not runs_once(pod)
+        return self._forecast_input.evidence.may_be_restored and not runs_once(pod)
 
     def consider(self, name: str, workload: Workload, group: PodGroup) -> None:
         """Decide about one pod of the snapshot."""
@@ -423,7 +423,7 @@ class _Chooser:
         forecast_input = self._forecast_input
         if not self._newer.confirmed.isdisjoint(replacements):
             return []
-        if forecast_input.live and not forecast_input.may_be_restored:
+        if forecast_input.evidence.continues_snapshot:
             return []
         if pod.metadata.uid in self._parked_before:  # a completed run leaves a pod parked only for a skipped worker
             skipped = filter(self._is_listed, forecast_input.lost_nodes)

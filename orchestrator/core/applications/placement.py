@@ -35,17 +35,17 @@ def with_placement(forecast_input: ForecastInput) -> ForecastInput:
     if forecast_input.live is None or not forecast_input.scope.corrections:
         return forecast_input
     # A Node that an earlier restore's snapshot lacked is missing too, although it has not left.
-    deleted = [] if forecast_input.may_be_restored else sorted(forecast_input.deleted("Node"))
+    deleted = [] if forecast_input.evidence.may_be_restored else sorted(forecast_input.deleted("Node"))
     known_names = tuple(rejoined_nodes(forecast_input))
     staying = [*known_names, *newer_nodes(forecast_input)]
     # After an earlier restore, revisions do not show which Nodes are newer, so the run would have to read them all.
-    to_read = forecast_input.live.names("Node") if forecast_input.may_be_restored else staying
+    to_read = forecast_input.live.names("Node") if forecast_input.evidence.may_be_restored else staying
     may_defer = forecast_input.defers_newer_objects and len(to_read) <= _MAX_DEFERRED_NODES
     deferred = []
     if may_defer:
         deferred = [name for name in staying if not _is_encrypted(forecast_input, name)]
     placement = Placement(
-        is_after_restore=forecast_input.may_be_restored,
+        is_after_restore=forecast_input.evidence.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
         rejoined_nodes=known_names,
         unready_nodes=tuple(name for name in staying if not is_ready(forecast_input.live, name)),
@@ -74,7 +74,7 @@ def _with_moved_pods(forecast_input: ForecastInput) -> ForecastInput:
 def _has_rescheduled_pod(forecast_input: ForecastInput) -> bool:
     pods = filter(None, (forecast_input.snapshot.get("Pod", name) for name in forecast_input.gone_pods()))
     owners = (owner.kind for pod in pods for owner in pod.metadata.ownerReferences)
-    return not forecast_input.may_be_restored and any(kind.endswith("Set") for kind in owners)
+    return not forecast_input.evidence.may_be_restored and any(kind.endswith("Set") for kind in owners)
 
 
 def placement_of(forecast_input: ForecastInput) -> Placement:
@@ -207,7 +207,7 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
 
 def _has_no_successor(forecast_input: ForecastInput, name: str) -> bool:
     """Return whether no Node runs a pod of that name, beside which a recreated one would start."""
-    if not forecast_input.has_current_objects:
+    if not forecast_input.evidence.has_last_writes:
         return False
     live = forecast_input.live_object("Pod", name)
     return forecast_input.is_deleted("Pod", name) or (live is not None and not live.spec.nodeName)

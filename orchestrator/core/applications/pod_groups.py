@@ -168,7 +168,7 @@ class PodGroups:
         has_responded = node in self._forecast_input.pods_by_node
         if live is None:
             return False if has_responded else None
-        if has_responded and uid not in self._on_hosts and not self._forecast_input.has_current_objects:
+        if has_responded and uid not in self._on_hosts and not self._forecast_input.evidence.has_last_writes:
             return False
         if not live.shares(self._forecast_input.snapshot, "Pod", name):
             live_object = live.get("Pod", name)
@@ -177,7 +177,9 @@ class PodGroups:
             if has_ended(live_object) and not runs_once(live_object):  # it was evicted
                 return False
         is_unobserved = bool(node) and not has_responded
-        if is_unobserved and self._forecast_input.may_be_restored:  # that restore may have recreated only the object
+        if (
+            is_unobserved and self._forecast_input.evidence.may_be_restored
+        ):  # that restore may have recreated only the object
             return None
         return True
 

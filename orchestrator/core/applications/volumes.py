@@ -39,7 +39,7 @@ def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
                 continue
             if write := _keep_binding(forecast_input, name, live_object):
                 yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
-    if not forecast_input.has_current_objects:
+    if not forecast_input.evidence.has_last_writes:
         yield from _mounted_volume_harms(forecast_input)
 
 
@@ -49,7 +49,7 @@ def _is_cluster_unchanged(forecast_input: ForecastInput) -> bool:
     live = forecast_input.live
     if live is None or live is snapshot:  # a replay to the end was not compared with anything
         return False
-    if forecast_input.live_note or forecast_input.may_be_restored:
+    if not forecast_input.evidence.shows_present:
         return False
     if not _HEARTBEATS.issuperset(forecast_input.changed_resources):
         return False
@@ -104,7 +104,8 @@ def _stored_volume_harms(
 
 def _was_rescued(forecast_input: ForecastInput, name: str, live_object: Outline) -> bool:
     """Return whether someone has set `Retain`. A rollback takes back the policy that its restore has set."""
-    if forecast_input.rolled_back and name in forecast_input.rolled_back.retained_volumes:
+    rolled_back = forecast_input.evidence.rolled_back
+    if rolled_back and name in rolled_back.retained_volumes:
         return False
     return not _is_reclaimed(live_object)
 

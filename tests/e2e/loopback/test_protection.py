@@ -14,6 +14,7 @@ from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
@@ -167,7 +168,8 @@ def restored(tmp_path_factory):
     snapshot = index_outlines(backup.keys, b"/registry/")
     live = index_outlines(current.keys, b"/registry/")
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
-    forecast_input = ForecastInput(snapshot, time.time(), live, pods_by_node=pods_by_node, stopped_s=time.time())
+    evidence = LiveEvidence().current(live)
+    forecast_input = ForecastInput(snapshot, time.time(), evidence, pods_by_node=pods_by_node, stopped_s=time.time())
     forecast = forecast_applications(replace(forecast_input, scope=CopyScope(corrections=True, protections=True)))
     amendment = amend(backup, new_values(ordered_writes(forecast.placement, forecast.writes, None), snapshot, live), 0)
     write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))

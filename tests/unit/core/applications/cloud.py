@@ -4,10 +4,9 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from itertools import count
 
-from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.disks import parse_disk_uses
 from orchestrator.core.text import format_utc
-from tests.unit.core.applications.objects import DELETING, NOW_S, pod, pvc, running, store, stored, volume, with_scope
+from tests.unit.core.applications.objects import DELETING, input_of, pod, pvc, running, stored, volume
 
 DRIVERS = {"contextless": "gce", "ceph": "rbd", "longhorn": "driver.longhorn.io", "nfs": "nfs"}
 """The disks whose driver is not `ebs`. Only `ebs` returns a publish context, and Ceph's has no finalizer."""
@@ -116,15 +115,14 @@ class Cloud:
 
     def forecast_input(self, *, is_readable, silent=(), **fields):
         nodes = [node for node in self.nodes if node not in silent]
-        return ForecastInput(
-            store(self.snapshot),
-            NOW_S,
-            store(self.objects()) if is_readable else None,
+        return input_of(
+            self.snapshot,
+            self.objects() if is_readable else None,
             pods_by_node={node: self._pods(node) for node in nodes},
             disks_by_node={node: parse_disk_uses(self.facts(node)) for node in nodes},
             snapshot_s=self.snapshot_s,
             hosts_by_node={node: node for node in self.nodes},
-            **with_scope({"workers": self.nodes, "may_edit": True, "can_park": True, **fields}),
+            **{"workers": self.nodes, "may_edit": True, "can_park": True, **fields},
         )
 
     def _pods(self, node):

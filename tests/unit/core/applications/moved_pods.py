@@ -3,17 +3,14 @@
 import json
 
 from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.writes import new_values
 from tests.unit.core.applications.objects import (
-    NOW_S,
     all_writes,
+    input_of,
     pod,
     protected,
     running,
-    store,
     stored,
-    with_scope,
     workload,
 )
 
@@ -41,8 +38,7 @@ def successor_on(node):
 
 
 def restore(snapshot, live, *, protects=False, **fields):
-    fields = with_scope({"may_edit": True, "can_park": True, **fields})
-    given = ForecastInput(store(snapshot), NOW_S, None if live is None else store(live), **fields)
+    given = input_of(snapshot, live, **{"may_edit": True, "can_park": True, **fields})
     forecast = forecast_applications(protected(given, protects))
     assert not forecast.errors
     writes = all_writes(forecast)

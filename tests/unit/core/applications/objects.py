@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose, copy_scope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
@@ -62,11 +63,22 @@ def scope_of(*, may_edit=False, can_park=False, is_saved=False, is_for_runbook=F
     return replace(copy_scope(purpose, protects=False, can_park=can_park), corrections=may_edit)
 
 
-def with_scope(fields):
-    """Replace the arguments of `scope_of` with its result."""
-    choices = {name: value for name, value in fields.items() if name in scope_of.__kwdefaults__}
-    others = {name: value for name, value in fields.items() if name not in choices}
-    return {"scope": scope_of(**choices), **others}
+def evidence_of(live, *, live_note=None, has_member=True, may_be_restored=False, rolled_back=None):
+    """With a ``live_note``, the objects lag. Without ``live``, they are missing."""
+    evidence = LiveEvidence(is_from_member=has_member, may_be_restored=may_be_restored, rolled_back=rolled_back)
+    if live is None:
+        return evidence.missing(live_note or "etcd is gone")
+    if live_note:
+        return evidence.lagging(store(live), live_note)
+    return evidence.current(store(live))
+
+
+def input_of(snapshot, live, **fields):
+    """``fields`` may include the arguments of `scope_of` and `evidence_of`."""
+    scope = {name: fields.pop(name) for name in scope_of.__kwdefaults__ if name in fields}
+    evidence = {name: fields.pop(name) for name in evidence_of.__kwdefaults__ if name in fields}
+    fields.setdefault("scope", scope_of(**scope))
+    return ForecastInput(store(snapshot), NOW_S, evidence_of(live, **evidence), **fields)
 
 
 def protected(given, protects=True):
@@ -78,9 +90,7 @@ def protected(given, protects=True):
 def forecast_input(snapshot, live=None, pods=None, stopped_s=NOW_S, **fields):
     """Without ``pods``, the host of the Node `w1` has not responded."""
     pods_by_node = {} if pods is None else {"w1": pods}
-    live_store = None if live is None else store(live)
-    fields = with_scope({"pods_by_node": pods_by_node, "stopped_s": stopped_s, **fields})
-    return ForecastInput(store(snapshot), NOW_S, live_store, **fields)
+    return input_of(snapshot, live, **{"pods_by_node": pods_by_node, "stopped_s": stopped_s, **fields})
 
 
 def protect(given):

@@ -9,7 +9,7 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.report.runs.result import CompletedRun
 from tests.support import builders
-from tests.unit.core.applications.objects import forecast_input, running, stored, with_scope, workload
+from tests.unit.core.applications.objects import forecast_input, running, stored, workload
 from tests.unit.core.report.sample_run import good_result
 
 OLD, NEW = "10.88.1.7", "10.88.1.9"
@@ -25,8 +25,8 @@ def restore(pod, addresses, **changes):
         stored("Pod", "shop/db-0", {"nodeName": "w1"}, status, owner="StatefulSet db"),
         ("EndpointSlice", "shop/db-x", {"metadata": {}, "endpoints": [endpoint]}),
     ]
-    given = forecast_input(objects, pods=[replace(running(pod), addresses=addresses)], can_park=True)
-    forecast = forecast_applications(replace(given, **with_scope({"can_park": True, **changes})))
+    given = forecast_input(objects, pods=[replace(running(pod), addresses=addresses)], **{"can_park": True, **changes})
+    forecast = forecast_applications(given)
     copy = given.snapshot.with_changes(new_values(forecast.parking.addresses, given.snapshot, None))
     (endpoint,) = copy.get("EndpointSlice", "shop/db-x", "EndpointSliceAddresses").endpoints
     address = copy.get("Pod", "shop/db-0", "PodAddresses").status.podIP

@@ -29,11 +29,11 @@ def waiting_for(*replacements):
 
 
 def restored(snapshot, live, pods_by_node, open_run=None, **fields):
+    fields = {"pods_by_node": pods_by_node, "changed_resources": {"leases"}, "may_be_restored": True, **fields}
     given = forecast_input(
-        snapshot, live, hosts_by_node=HOSTS, workers=list(HOSTS), can_park=True, may_be_restored=True
+        snapshot, live, **{"hosts_by_node": HOSTS, "workers": list(HOSTS), "can_park": True, **fields}
     )
-    given = replace(given, pods_by_node=pods_by_node, changed_resources={"leases"})
-    return with_earlier_restore(replace(given, **fields), Cost(compared_with="master-1"), open_run)
+    return with_earlier_restore(given, Cost(compared_with="master-1"), open_run)
 
 
 def forecast(*arguments, **fields):
@@ -112,11 +112,11 @@ def test_the_plan_reports_what_parking_cannot_prevent(pods, warning):
     ],
 )
 def test_the_objects_are_not_current_until_the_cluster_has_caught_up(live, pods, fields, note):
-    assert note in restored(DB, live, pods, **fields).live_note
+    assert note in restored(DB, live, pods, **fields).evidence.reason
 
 
 def test_the_objects_are_current_once_the_hosts_agree():
-    assert restored(DB, successor_on("w2"), MOVED).has_current_objects
+    assert restored(DB, successor_on("w2"), MOVED).evidence.has_last_writes
 
 
 def test_the_plan_records_what_its_rollback_needs():

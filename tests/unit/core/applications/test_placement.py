@@ -24,6 +24,7 @@ from tests.unit.core.applications.objects import (
     DELETING,
     NOW_S,
     all_writes,
+    input_of,
     pod,
     pvc,
     running,
@@ -397,7 +398,7 @@ def test_a_node_that_has_registered_again_is_kept_by_the_copy_or_the_run_or_else
 
 
 def test_an_encrypted_node_is_not_carried_over():
-    given = ForecastInput(store([]), NOW_S, store([("Node", "new", SEALED + b"{}")]), scope=CORRECTIONS)
+    given = input_of([], [("Node", "new", SEALED + b"{}")], scope=CORRECTIONS)
     given.live.decrypt = lambda value, _key: value.removeprefix(SEALED)
 
     forecast = forecast_applications(given)

@@ -15,11 +15,11 @@ from tests.unit.core.applications.databases import INSTANCES, cloudnative_pg, ev
 from tests.unit.core.applications.objects import (
     DELETING,
     all_writes,
+    evidence_of,
     forecast_input,
     protected,
     pvc,
     running,
-    store,
     stored,
     volume,
     workload,
@@ -78,7 +78,7 @@ def unchanged_cluster(random, is_readable):
     service, on_host = broken_service(random)
     cloud.snapshot += [*database, *service, *random.choice(STUCK_VOLUMES)]
     live = cloud.snapshot if is_readable else None
-    given = replace(cloud.forecast_input(is_readable=False), live=live and store(live))
+    given = replace(cloud.forecast_input(is_readable=False), evidence=evidence_of(live))
     given.pods_by_node["w1"] += [*on_host, *map(running, INSTANCES)]
     found = evidence(given.snapshot, servers, live, is_readable)
     for uid, server in found.servers.items():
