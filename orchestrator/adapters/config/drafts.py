@@ -61,11 +61,16 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
 def offer_groups(path: Path, error: UnknownMastersError, init_options: Sequence[str]) -> UsageError:
     """Return an error with an `init` command for each group that may hold the masters."""
     lines = [f"{path}: {error.message}"]
+    has_several_workers = len({choice.masters for choice in error.choices}) < len(error.choices)
     for choice, masters in islice(error.choices.items(), _MAX_OFFERS):
         words = ["init", *init_options]
         words += [word for group in choice.masters for word in ("--masters", group)]
         words += [word for group in choice.workers for word in ("--workers", group)]
         condition = f"If etcd runs on {join_names(masters)}"
+        if has_several_workers and choice.workers:
+            condition += f", and the workers are in {join_names(choice.workers)}"
+        elif has_several_workers:
+            condition += ", and the file lists no workers"
         if len(error.choices) == 1:
             lines.append(f"{condition}, run the next command. Otherwise, change its --masters.")
             return UsageError("\n  ".join(lines), suggest_external("orchestrator", *words))

@@ -56,11 +56,9 @@ def draft_from_terraform(data: Mapping[str, Any], name: str, distribution: str, 
     control = as_mapping(as_mapping(values.get(KUBEONE_HOSTS_OUTPUT)).get("control_plane"))
     if control and not choice:
         return _draft_from_kubeone(control, values, name, distribution)
-    choice = choice or GroupChoice()
-    all_lists, shortcuts = read_outputs(values)
+    all_lists = read_outputs(values)
     lists = with_addresses(all_lists)
-    passed_over = shortcuts.difference(choice.masters, choice.workers)
-    roles = assign_output_roles({key: hosts for key, hosts in lists.items() if key not in passed_over}, choice)
+    roles = assign_output_roles(lists, choice or GroupChoice())
     masters = hosts_in(lists, roles.masters)
     api_servers = _without_addresses_of(hosts_in(lists, roles.control_plane), masters)
     workers = _without_addresses_of(hosts_in(lists, roles.workers), masters + api_servers)

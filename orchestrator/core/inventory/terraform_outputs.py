@@ -36,12 +36,10 @@ class ListedHost:
     """``role_hint`` is the host's own word for its role, or else its name.
 
     The host's address is empty if Terraform has null or an empty text for it, as for a stopped machine.
-    ``is_login`` says that the value was `USER@ADDRESS`.
     """
 
     host: DraftHost
     role_hint: str
-    is_login: bool = False
 
 
 def host_lists(name: str, value: object) -> Iterator[tuple[str, list[ListedHost]]]:
@@ -133,7 +131,7 @@ def _addresses(name: str, entries: Sequence[tuple[str, object]]) -> Iterator[tup
     for position, (key, value) in enumerate(entries, 1):
         if login := _as_login(value, may_be_name=may_be_name):
             host = DraftHost(key or login.address, login.address, user=login.user, port=login.port)
-            hosts.append(ListedHost(host, key, is_login=bool(login.user)))
+            hosts.append(ListedHost(host, key))
         elif value in (None, ""):
             hosts.append(_without_address(key, position, key))
     is_nested_role = role is not None and "." in name  # only a whole output is reported for having no address at all
@@ -174,7 +172,7 @@ def _listed_host(key: str, fields: Fields, login: Login | None, position: int) -
         return _without_address(name, position, role_hint)
     user = login.user or _first_text(fields, _USER_FIELDS)
     host = DraftHost(name or login.address, login.address, user=user if is_user_name(user) else "", port=login.port)
-    return ListedHost(host, role_hint, is_login=bool(login.user))
+    return ListedHost(host, role_hint)
 
 
 def _address_fields(fields: Fields) -> Iterator[tuple[str, Login]]:

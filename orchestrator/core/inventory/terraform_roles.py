@@ -1,13 +1,13 @@
 """Decide which of Terraform's lists of hosts are the masters and the workers.
 
-A *family* is the lists of one role whose names differ only in numbers and filler, such as `master_1_ip` and
-`other_master_ips`. Two families of a role may be two networks, two clusters or two pools, so the operator chooses.
+A name is *exact* if it is only a role, such as `master_ips` or `k8s_workers`. Any other name with a role in it may be
+that of something else, as `etcd_backup_host` is. If an output has an exact name, only such outputs count. A role takes
+its sole candidate. In any doubt, the operator chooses.
 """
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import replace
-from typing import NamedTuple
+from itertools import zip_longest
 
 from orchestrator.core.inventory.ansible_roles import (
     CONTROL_PLANE_PATTERN,
@@ -16,87 +16,30 @@ from orchestrator.core.inventory.ansible_roles import (
     GroupChoice,
     RoleGroups,
     UnknownMastersError,
+    names_for_role,
     role_and_stem,
 )
 from orchestrator.core.inventory.draft import DraftHost
-from orchestrator.core.inventory.terraform_outputs import ListedHost, has_word, host_lists, is_ip
-from orchestrator.core.text import printable
+from orchestrator.core.inventory.terraform_outputs import has_word, host_lists, is_ip
+from orchestrator.core.text import join_names, printable
 
 HostLists = Mapping[str, Sequence[DraftHost]]
-Stem = frozenset[str]
-Family = tuple[str | None, Stem]
-"""A role, and the other words of a name."""
 
-_FILLER = r"ips?|ipv4|addr|address(es)?|info|details?|data|instances?|list|map|[0-9]+"
-_NETWORKS = {"public": "public", "external": "public", "private": "private", "internal": "private", "ipv6": "ipv6"}
-_LOGIN_WORDS = frozenset({"ssh", "login", "logins", "connect", "connection", "connections"})
+_MASTER_ROLES = (ETCD_PATTERN, CONTROL_PLANE_PATTERN)
 _PART_NAMES = {ETCD_PATTERN: "etcd", CONTROL_PLANE_PATTERN: "masters", WORKERS_PATTERN: "workers"}
+_NETWORKS = ("public|external", "private|internal", "ipv6")
 
 
-class Outputs(NamedTuple):
-    """The lists of hosts by name, and the names of the *shortcuts* among them, which count only if they are chosen.
-
-    A shortcut, such as `master_ssh` beside `master_ips`, tells people how to log in, and often has only the first host.
-    """
-
-    lists: HostLists
-    shortcuts: frozenset[str]
-
-
-def read_outputs(values: Mapping[str, object]) -> Outputs:
+def read_outputs(values: Mapping[str, object]) -> HostLists:
     """Find the lists of hosts. One that mixes roles is split, as into `vms.masters` and `vms.workers`."""
     lists: dict[str, list[DraftHost]] = {}
-    with_plain_addresses: set[str] = set()
     for output, value in values.items():
         for name, hosts in host_lists(str(output), value):
+            is_mixed = _may_have_all_hosts(name) and any(_role(host.role_hint) in _MASTER_ROLES for host in hosts)
             for listed in hosts:
-                part = _part_name(name, listed, hosts)
-                lists.setdefault(part, []).append(listed.host)
-                if listed.host.address and not listed.is_login:
-                    with_plain_addresses.add(part)
-    addressed = with_addresses(lists)
-    logins = addressed.keys() - with_plain_addresses
-    login_sizes = _family_sizes(addressed, logins)
-    plain_sizes = _family_sizes(addressed, with_plain_addresses)
-    outranked = {family for family, size in login_sizes.items() if _is_shortcut(family, size, plain_sizes)}
-    return Outputs(lists, frozenset(name for name in logins if _parse(name) in outranked))
-
-
-def _family_sizes(lists: HostLists, names: Iterable[str]) -> dict[Family, int]:
-    addresses: dict[Family, set[str]] = {}
-    for name in names:
-        addresses.setdefault(_parse(name), set()).update(host.address for host in lists[name])
-    return {family: len(found) for family, found in addresses.items()}
-
-
-def _is_shortcut(family: Family, size: int, plain_sizes: Mapping[Family, int]) -> bool:
-    """Return whether a family of `USER@ADDRESS` values may only repeat the hosts of a family of plain addresses.
-
-    The addresses cannot tell, because a login often has the public address of a host that is listed by its private one.
-    """
-    rivals = [plain_size for plain, plain_size in plain_sizes.items() if _may_repeat(family, plain)]
-    if not rivals:
-        return False
-    role, stem = family
-    if role in (WORKERS_PATTERN, None) and stem & _LOGIN_WORDS:  # `node_ssh` may have the masters too
-        return size <= sum(plain_sizes.values())
-    return size <= max(rivals)
-
-
-def _may_repeat(logins: Family, plain: Family) -> bool:
-    """Return whether the names allow that these logins lead to the hosts with these plain addresses."""
-    role, stem = logins
-    plain_role, plain_stem = plain
-    is_for_logging_in = bool(stem & _LOGIN_WORDS)
-    if "k8s" in stem and "k8s" not in plain_stem:
-        # `k8s_master_ssh` may repeat `master_ips`, but not `db_master_ips`.
-        has_own_word = bool(plain_stem - _NETWORKS.keys())
-        if has_own_word or not is_for_logging_in:
-            return False
-    if {role, plain_role} == {ETCD_PATTERN, CONTROL_PLANE_PATTERN}:
-        # `etcd_ssh` leads to the masters, whereas `etcd` is a cluster beside them.
-        return is_for_logging_in
-    return role in (plain_role, None)
+                role = (_role(listed.role_hint) or _role(name)) if is_mixed else None
+                lists.setdefault(f"{name}.{_PART_NAMES[role]}" if role else name, []).append(listed.host)
+    return lists
 
 
 def with_addresses(lists: HostLists) -> HostLists:
@@ -106,24 +49,6 @@ def with_addresses(lists: HostLists) -> HostLists:
         if addressed := [host for host in hosts if host.address]:
             kept[name] = addressed
     return kept
-
-
-def _part_name(name: str, listed: ListedHost, hosts: Sequence[ListedHost]) -> str:
-    is_general = _role(name) is None or (_role(name) == WORKERS_PATTERN and has_word(name, "nodes?"))
-    has_masters = any(_role(host.role_hint) in (ETCD_PATTERN, CONTROL_PLANE_PATTERN) for host in hosts)
-    if not (is_general and has_masters):
-        return name
-    role = _role(listed.role_hint)
-    return f"{name}.{_PART_NAMES[role]}" if role else name
-
-
-def _parse(name: str) -> Family:
-    role, stem = role_and_stem(re.sub(r"(?<![vk0-9])([0-9]+)", r"_\1", name))
-    return role, frozenset(word for word in stem if not re.fullmatch(_FILLER, word))
-
-
-def _role(name: str) -> str | None:
-    return _parse(name)[0]
 
 
 def hosts_in(lists: HostLists, names: Iterable[str]) -> list[DraftHost]:
@@ -136,99 +61,133 @@ def hosts_in(lists: HostLists, names: Iterable[str]) -> list[DraftHost]:
     return list(by_address.values())
 
 
-def _families(lists: HostLists, role: str) -> dict[Stem, list[str]]:
-    names = [name for name in lists if _role(name) == role]
-    # Beside addresses, short names are only the hosts' names.
-    beyond_names = [name for name in names if not _has_only_short_names(lists[name])]
-    names = _prefer_kubernetes(lists, role, beyond_names or names)
-    families: dict[Stem, list[str]] = {}
-    for name in names:
-        families.setdefault(_parse(name)[1], []).append(name)
-    by_addresses = {
-        frozenset(host.address for host in hosts_in(lists, names)): stem for stem, names in families.items()
-    }
-    return {stem: names for stem, names in families.items() if stem in by_addresses.values()}
-
-
-def _prefer_kubernetes(lists: HostLists, role: str, names: list[str]) -> list[str]:
-    """Return only the lists that name Kubernetes, if any do: beside `k8s_masters`, `db_masters` is a database.
-
-    A single `k8s_master_ip` may also be the first master of a longer list, so it displaces none of those.
-    """
-    of_kubernetes = [name for name in names if "k8s" in _parse(name)[1]]
-    if not of_kubernetes:
-        return names
-    if role == WORKERS_PATTERN or len(hosts_in(lists, of_kubernetes)) > 1:
-        return of_kubernetes
-    sizes = _family_sizes(lists, names)
-    longer = [name for name in names if sizes[_parse(name)] > 1]
-    return of_kubernetes + longer
-
-
-def _has_only_short_names(hosts: Iterable[DraftHost]) -> bool:
-    return not any("." in host.address or is_ip(host.address) for host in hosts)
-
-
-def _networks(stem: Stem) -> set[str]:
-    return {_NETWORKS[word] for word in stem if word in _NETWORKS}
-
-
-def _beside(masters: Sequence[str], families: Mapping[Stem, list[str]]) -> list[list[str]]:
-    """Return the families that may belong to these masters: those on the same network, if there are any."""
-    networks = _networks(_parse(masters[0])[1])
-    same_network = [names for stem, names in families.items() if _networks(stem) == networks]
-    return same_network or list(families.values())
-
-
 def assign_output_roles(lists: HostLists, choice: GroupChoice) -> RoleGroups:
     """Return the lists of each role. Raises UnknownMastersError."""
     if unknown := sorted({*choice.masters, *choice.workers}.difference(lists)):
-        raise _ambiguous(f"no addresses are in an output {', '.join(unknown)}", lists, _master_candidates(lists))
-    candidates = [list(choice.masters)] if choice.masters else _master_candidates(lists)
-    if len(candidates) != 1 or not (choice.masters or _role(candidates[0][0]) in (ETCD_PATTERN, CONTROL_PLANE_PATTERN)):
-        raise _ambiguous("cannot tell which output has the masters' SSH addresses", lists, candidates)
-    (masters,) = candidates
-    roles = RoleGroups(etcd=masters, workers=choice.workers)
+        raise _ask(f"no addresses are in an output {', '.join(unknown)}", lists, GroupChoice())
+    masters = choice.masters or _sole_candidate(lists, _master_candidates(_counting(lists)))
+    if not masters:
+        raise _ask("cannot tell which output has the masters' SSH addresses", lists, choice)
+
+    others = _without_hosts_of(lists, masters)
+    counting = {name: others[name] for name in _counting(lists) if name in others}
+    api_servers: Sequence[str] = ()
     if _role(masters[0]) == ETCD_PATTERN:
-        control_planes = _beside(masters, _families(lists, CONTROL_PLANE_PATTERN))
-        if len(control_planes) > 1:
-            raise _ambiguous("cannot tell which output has the API servers' addresses; keep only one", lists, [])
-        roles = replace(roles, control_plane=control_planes[0] if control_planes else ())
+        candidates = _on_network_of(masters, _candidates(counting, CONTROL_PLANE_PATTERN))
+        api_servers = _sole_candidate(others, candidates)
+        if candidates and not api_servers:
+            problem = f"cannot tell which of {join_names(candidates)} has the API servers' addresses: keep only one"
+            raise UnknownMastersError(printable(problem), {})
     if choice.workers:
-        return roles
-    workers = _worker_candidates(lists, masters)
-    if len(workers) > 1:
-        raise _ambiguous("cannot tell which outputs have the workers' addresses", lists, candidates)
-    return replace(roles, workers=workers[0] if workers else ())
+        return RoleGroups(masters, api_servers, choice.workers)
+
+    others = _without_hosts_of(others, api_servers)
+    candidates = [name for name in _candidates(counting, WORKERS_PATTERN) if name in others]
+    workers = _sole_candidate(others, candidates)
+    # `--masters` alone is how the operator says that an inexact name, such as `agent_ip`, has no workers.
+    has_open_candidate = not choice.masters and _candidates(others, WORKERS_PATTERN)
+    if not workers and (candidates or has_open_candidate):
+        raise _ask("cannot tell which outputs have the workers' addresses", lists, GroupChoice(tuple(masters)))
+    return RoleGroups(masters, api_servers, workers)
 
 
-def _master_candidates(lists: HostLists) -> list[list[str]]:
-    families = _families(lists, ETCD_PATTERN) or _families(lists, CONTROL_PLANE_PATTERN)
-    if families:
-        return list(families.values())
-    others = [[name] for name in lists if _role(name) is None]
-    # `nodes` may mean all hosts, but `workers` does not.
-    return others or [[name] for name in lists if has_word(name, "nodes?")]
+def _role(name: str) -> str | None:
+    return role_and_stem(re.sub(r"(?<![vk0-9])([0-9]+)", r"_\1", name))[0]  # `master1` has one, too
 
 
-def _worker_candidates(lists: HostLists, masters: Sequence[str]) -> list[list[str]]:
-    others = {name: hosts for name, hosts in lists.items() if name not in masters}
-    families = _families(others, WORKERS_PATTERN)
-    stem = _parse(masters[0])[1]
-    is_one_of_several = any(other - stem - _NETWORKS.keys() for other in _families(lists, CONTROL_PLANE_PATTERN))
-    if is_one_of_several and stem in families:  # the other workers belong to the other cluster
-        return [families[stem]]
-    return _beside(masters, families)
+def _may_have_all_hosts(name: str) -> bool:
+    return _role(name) is None or (_role(name) == WORKERS_PATTERN and has_word(name, "nodes?"))
 
 
-def _ambiguous(problem: str, lists: HostLists, candidates: Sequence[Sequence[str]]) -> UnknownMastersError:
-    choices: dict[GroupChoice, list[str]] = {}
-    for masters in candidates:
-        addresses = [host.address for host in hosts_in(lists, masters)]
-        workers = _worker_candidates(lists, masters)
-        if len({frozenset(_networks(_parse(names[0])[1])) for names in workers}) <= 1:  # pools of one network
-            workers = [[*names for names in workers]]
-        for names in workers:
-            choices[GroupChoice(tuple(masters), tuple(names))] = addresses
+def _is_exact(name: str, *roles: str) -> bool:
+    output = name.partition(".")[0]
+    return any(names_for_role([output], role) for role in roles)
+
+
+def _counting(lists: HostLists) -> HostLists:
+    """Return the lists of the outputs with exact names, if there are any."""
+    return {name: hosts for name, hosts in lists.items() if _is_exact(name, *_PART_NAMES)} or lists
+
+
+def _candidates(lists: HostLists, *roles: str) -> list[str]:
+    names = [name for name in lists if _role(name) in roles]
+    # Beside addresses, short names are only the hosts' names.
+    beyond_names = [name for name in names if any("." in host.address or is_ip(host.address) for host in lists[name])]
+    return beyond_names or names
+
+
+def _master_candidates(lists: HostLists) -> list[str]:
+    """Only an exact name shows that etcd has hosts of its own: `patroni_etcd_ips` is no better than `cp_ips`."""
+    for role in _MASTER_ROLES:
+        if exact := [name for name in _candidates(lists, role) if _is_exact(name, role)]:
+            return exact
+    return _candidates(lists, *_MASTER_ROLES)
+
+
+def _sole_candidate(lists: HostLists, names: Sequence[str]) -> Sequence[str]:
+    """Return the names if they all have the same addresses. An exact `master_ip` may repeat one of `master_ips`."""
+    addresses = {host.address for host in hosts_in(lists, names)}
+    for name in names:
+        own = {host.address for host in lists[name]}
+        if own != addresses and not (len(own) == 1 and _is_exact(name, *_PART_NAMES)):
+            return ()
+    is_complete_in_one = any(len(hosts_in(lists, [name])) == len(addresses) for name in names)
+    return names if is_complete_in_one else ()
+
+
+def _without_hosts_of(lists: HostLists, names: Sequence[str]) -> HostLists:
+    """`node_ips` may have the masters too."""
+    taken = {host.address for host in hosts_in(lists, names)}
+    return with_addresses(
+        {name: [host for host in hosts if host.address not in taken] for name, hosts in lists.items()}
+    )
+
+
+def _network(name: str) -> list[str]:
+    return [network for network in _NETWORKS if has_word(name, network)]
+
+
+def _on_network_of(masters: Sequence[str], names: Sequence[str]) -> Sequence[str]:
+    return [name for name in names if _network(name) == _network(masters[0])] or names
+
+
+def _ask(problem: str, lists: HostLists, known: GroupChoice) -> UnknownMastersError:
+    """Return an error with the likely choices. Each candidate for the masters comes once before any comes again."""
+    rows = []
+    for masters in [known.masters] if known.masters else _master_offers(lists):
+        offers = [known.workers] if known.workers else _worker_offers(lists, masters)
+        rows.append([GroupChoice(masters, workers) for workers in offers])
+    choices = {}
+    for column in zip_longest(*rows):
+        for choice in filter(None, column):
+            choices[choice] = [host.address for host in hosts_in(lists, choice.masters)]
     listed = ", ".join(f"{name} ({hosts[0].address}{', ...' if hosts[1:] else ''})" for name, hosts in lists.items())
     return UnknownMastersError(printable(f"{problem}; the file has {listed or 'no addresses'}"), choices)
+
+
+def _master_offers(lists: HostLists) -> list[tuple[str, ...]]:
+    names = _master_candidates(lists) or [name for name in lists if _role(name) is None]
+    return _series(names or [name for name in lists if _may_have_all_hosts(name)])
+
+
+def _worker_offers(lists: HostLists, masters: Sequence[str]) -> list[tuple[str, ...]]:
+    others = _without_hosts_of(lists, masters)
+    names = _on_network_of(masters, _candidates(others, WORKERS_PATTERN))
+    counting = _counting(lists)
+    exact = [name for name in names if name in counting]
+    offers = _series(exact or names)
+    if len(offers) > 1 and all(_network(name) == _network(names[0]) for name in names):  # they may be pools
+        offers.append(tuple(exact or names))
+    if not exact:
+        offers.append(())
+    return offers
+
+
+def _series(names: Sequence[str]) -> list[tuple[str, ...]]:
+    """Group the names that continue one another, such as `master_1_ip` and `master_2_ip`, or `other_master_ips`."""
+    series: dict[str, tuple[str, ...]] = {}
+    for name in names:
+        key, count = re.subn(r"(?<![vk])[0-9]+|first|primary|others?|secondary|additional|extra", "", name)
+        key = re.sub(r"s\b|s?[-_]", "", key) if count else name
+        series[key] = (*series.get(key, ()), name)
+    return list(series.values())

@@ -75,12 +75,13 @@ def test_every_shape_gives_the_same_hosts_under_every_name(shape):
 @pytest.mark.parametrize(
     "values",
     [
-        {"master1_ip": "10.0.0.11", "master2_ip": "10.0.0.12", "worker_ip": "10.0.0.21"},
-        {"first_master": {"name": "a", "ip": "10.0.0.11"}, "other_masters": ["10.0.0.12"], "workers": WORKERS},
         {"vm_ips": MASTERS | WORKERS},
         {"nodes": SHAPES["map of objects"](MASTERS | WORKERS)},
         {"masters": MASTERS, "node_ips": [*MASTERS.values(), *WORKERS.values()]},
-        {"k8s_masters": MASTERS, "db_master_ip": "10.0.9.9", "workers": WORKERS},
+        {"masters": MASTERS, "nodes": MASTERS | {"gpu-1": "10.0.0.21"}},
+        {"master_ips": MASTERS, "master_ip": "10.0.0.11", "workers": WORKERS},
+        {"master_ips": MASTERS, "k8s_master_ip": "10.0.0.11", "workers": WORKERS},
+        {"kube_master_public_ips": MASTERS, "kube_worker_public_ip": "10.0.0.21"},
         {"k8s_masters": MASTERS, "k8s_worker_ip": "10.0.0.21", "db_node_ips": ["10.0.9.8", "10.0.9.9"]},
         {
             "vms": [
@@ -124,21 +125,32 @@ def on_two_networks(hosts):
         ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 2),
         ({"masters": MASTERS, "workers": on_two_networks(WORKERS)}, 2),
         ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 2),
-        ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 2),
+        ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 6),
         ({"servers": list(MASTERS.values()), "agents": WORKERS}, 1),
         ({"servers": ["ops@10.0.0.11", "ops@10.0.0.12"], "nfs_ip": "10.9.9.9", "workers": WORKERS}, 2),
-        ({"master_ips": MASTERS, "k8s_master_ip": "10.0.0.11", "workers": WORKERS}, 2),
         ({"shop_master_ips": MASTERS, "k8s_master_ssh": "ops@192.0.2.1", "workers": WORKERS}, 2),
+        ({"master1_ip": "10.0.0.11", "master2_ip": "10.0.0.12", "worker_ip": "10.0.0.21"}, 1),
+        ({"first_master": {"name": "a", "ip": "10.0.0.11"}, "other_masters": ["10.0.0.12"], "workers": WORKERS}, 1),
+        ({"cp_ips": MASTERS, "patroni_etcd_ips": ["10.9.9.9"], "shop_workers": WORKERS}, 2),
+        ({"cp_ips": MASTERS, "control_node_ip": "10.9.9.9", "shop_workers": WORKERS}, 2),
+        ({"masters": MASTERS, "controllers": ["10.9.9.9"], "workers": WORKERS}, 2),
+        ({"masters": MASTERS, "shop_workers": WORKERS}, 2),
     ],
 )
 async def test_doubt_is_an_error_whose_commands_work(values, offers, tmp_path):
+    found = await run_offers(values, tmp_path)
+    assert len(found) == offers
+    assert EXPECTED in found
+
+
+async def run_offers(values, tmp_path):
+    """Return the masters and workers that each command in the error gives."""
     file = tmp_path / "tf.json"
     file.write_text(json.dumps(as_outputs(values)))
     with pytest.raises(UsageError, match="cannot tell which output") as raised:
         await init(InitRequest(tmp_path / "new.yml", described=file), None)
     commands = [shlex.split(line) for line in re.findall(r"`(orchestrator init --from .*)`", raised.value.message)]
     commands = commands or [[raised.value.next_step.command, *raised.value.next_step.arguments]]
-    assert len(commands) == offers
 
     found = []
     for words in commands:
@@ -147,7 +159,35 @@ async def test_doubt_is_an_error_whose_commands_work(values, offers, tmp_path):
         workers = tuple(value for option, value in pairs if option == "--workers")
         draft, _ = await draft_from_file(file, "", GroupChoice(masters, workers))
         found.append(addresses(draft))
-    assert EXPECTED in found
+    return found
+
+
+async def test_sole_inexact_name_may_be_the_workers_or_not(tmp_path):
+    found = await run_offers({"master_ips": MASTERS, "agent_ip": "10.9.9.9"}, tmp_path)
+    assert [workers for _, workers in found] == [["10.9.9.9"], []]
+
+
+async def test_pools_of_workers_are_also_offered_together(tmp_path):
+    found = await run_offers({"cp_ips": MASTERS, "cpu_workers": WORKERS, "gpu_workers": ["10.0.0.31"]}, tmp_path)
+    assert (list(MASTERS.values()), ["10.0.0.21", "10.0.0.31"]) in found
+
+
+@pytest.mark.parametrize("role", ["etcd", "master", "control_node", "agent", "worker", "node", "k8s_master"])
+def test_inexact_name_is_ignored_beside_exact_ones(role):
+    spellings = ("{}_backup_host", "patroni_{}_ips", "first_{}_ip", "{}_ssh", "{}_public_ips", "{}2_ip")
+    values = ("10.9.9.9", "ops@10.9.9.9", ["10.9.9.7", "10.9.9.8", "10.9.9.9"])
+    for spelling, value in product(spellings, values):
+        name = spelling.format(role)
+        draft = convert({name: value, "master_ips": MASTERS, "worker_ips": WORKERS})
+        assert addresses(draft) == EXPECTED, name
+        assert not draft.api_servers
+        assert draft.left_out == (f"the output {name}: not chosen with --masters or --workers",)
+
+
+def test_chosen_etcd_hosts_get_the_api_servers_of_their_network():
+    values = {"etcd_private_ips": ["10.0.0.1"], "cp": on_two_networks(MASTERS)}
+    draft = convert(values, GroupChoice(("etcd_private_ips",)))
+    assert [host.address for host in draft.api_servers] == list(MASTERS.values())
 
 
 def test_errors_list_the_outputs():
@@ -156,7 +196,7 @@ def test_errors_list_the_outputs():
     with pytest.raises(UsageError, match="the file has no addresses"):
         convert({"vpc": "vpc-1", "kubeone_hosts": {}})
     with pytest.raises(UsageError, match="workers' addresses"):
-        convert({"masters": MASTERS, "workers": WORKERS, "ci_worker_ips": ["10.9.9.9"]})
+        convert({"masters": MASTERS, "workers": WORKERS, "nodes": ["10.9.9.9"]})
 
 
 @pytest.mark.parametrize("shape", ["list", "joined", "map", "map of lists", "list of objects"])
@@ -207,39 +247,6 @@ def as_logins(hosts):
     return [f"ops@{address}" for address in hosts.values()]
 
 
-@pytest.mark.parametrize("role", ["master_", "etcd_", "worker_", ""])
-def test_login_shortcut_does_not_compete_with_plain_addresses(role):
-    spellings = product(("", "k8s_", "kube_", "first_"), ("ssh", "login"), ("", "_ips", "_private_ips"))
-    for prefix, word, suffix in spellings:
-        shortcut = f"{prefix}{role}{word}"
-        draft = convert({f"master{suffix}": MASTERS, f"worker{suffix}": WORKERS, shortcut: "ops@192.0.2.1"})
-        assert addresses(draft) == EXPECTED, shortcut
-        assert draft.left_out == (f"the output {shortcut}: not chosen with --masters or --workers",)
-
-
-@pytest.mark.parametrize(
-    ("shortcut", "count"), [("etcd_ssh", 2), ("master_ssh", 2), ("node_ssh", 3), ("ssh_nodes", 3), ("k8s_nodes_ssh", 3)]
-)
-def test_shortcut_may_lead_to_every_host(shortcut, count):
-    logins = [f"ops@192.0.2.{number}" for number in range(1, count + 1)]
-    draft = convert({"master_ips": MASTERS, "worker_ips": WORKERS, shortcut: logins})
-    assert addresses(draft) == EXPECTED
-    assert not draft.api_servers
-
-
-def test_logins_beside_as_many_plain_addresses_count_if_they_are_chosen():
-    values = {"masters": ["ops@192.0.2.11", "ops@192.0.2.12"], "master_private_ips": MASTERS}
-    assert addresses(convert(values)) == (list(MASTERS.values()), [])
-    assert addresses(convert(values, GroupChoice(("masters",)))) == (["192.0.2.11", "192.0.2.12"], [])
-
-
-@pytest.mark.parametrize(
-    "logins", [{"masters": as_logins(MASTERS)}, {"master1": "ops@10.0.0.11", "master2": "ops@10.0.0.12"}]
-)
-def test_fewer_plain_addresses_do_not_displace_logins(logins):
-    assert addresses(convert(logins | {"first_master_ip": "10.0.0.11", "workers": WORKERS})) == EXPECTED
-
-
 @pytest.mark.parametrize("with_logins", ["etcd", "masters"])
 def test_logins_of_separate_etcd_hosts_or_api_servers_are_kept(with_logins):
     values = {"etcd": {"e1": "10.0.0.1", "e2": "10.0.0.2"}, "masters": MASTERS}
@@ -251,13 +258,4 @@ def test_logins_of_separate_etcd_hosts_or_api_servers_are_kept(with_logins):
 @pytest.mark.parametrize("field", [{"ssh": "ops@192.0.2.1"}, {"email_address": "ops@example.com"}])
 def test_login_in_an_object_does_not_compete_with_its_address(field):
     draft = convert({"masters": [{"ip": "10.0.0.11", **field}]}, GroupChoice(("masters",), ()))
-    assert addresses(draft) == (["10.0.0.11"], [])
-
-
-@pytest.mark.parametrize(
-    ("masters", "other"),
-    [("k8s_masters", "db_master_ip"), ("k8s_masters", "master_ip"), ("k8s_master_ssh", "db_master_ip")],
-)
-def test_plain_address_of_a_database_does_not_displace_the_masters_logins(masters, other):
-    draft = convert({masters: ["ops@10.0.0.11"], other: "10.9.9.9"})
     assert addresses(draft) == (["10.0.0.11"], [])
