@@ -189,11 +189,13 @@ async def _check_settings(
     disks = await _measure_disks(cluster, facts_by_host, settings)
     losses = []
     if installed:
-        stored_count = max((disk.stored_count for disk in disks.values() if disk), default=0)
-        omissions = check_omissions(installed, settings, choices.typed, stored_count)
+        measured = [disk for disk in disks.values() if disk]
+        omissions = check_omissions(installed, settings, choices.typed, measured)
         losses = [apply_overrides(loss, choices.overrides) for loss in omissions]
         if blockers(losses):
-            keeping = suggest_keeping(inventory.cluster, installed, settings, choices.typed, choices.overrides)
+            keeping = suggest_keeping(
+                inventory.cluster, installed, settings, choices.typed, choices.overrides, measured
+            )
             raise RefusedError(refusals.describe_blockers(losses), keeping)
     refuse_unsafe_upload(installed, settings, unencrypted=choices.unencrypted)
     room = [apply_overrides(finding, choices.overrides) for finding in check_room(installed, settings, disks)]

@@ -13,12 +13,14 @@ from orchestrator.core.times import DAY_S, HOUR_S
 
 _MAX_MASTERS = 9
 _DEFAULT_PERIOD_S = 6 * HOUR_S
+_UPLOAD = r"^upload_command=(.*)"
 _CALENDAR = re.compile(r"^OnCalendar=\*-\*-\* (\*|\d\d)(?:/(\d\d?))?:(\d\d)(?:/(\d\d?))?:(\d\d)$", re.MULTILINE)
 
 
 def migrate_settings(files: Mapping[str, str]) -> ScheduleSettings:
     """Return the settings. Before format 5, the first master's files may show too small a ``master_count``."""
-    text = "\n".join(files.values())
+    whole = "\n".join(files.values())
+    text = re.sub(_UPLOAD, "", whole, flags=re.MULTILINE)  # the operator's command may look like ours, as with `age -r`
     period_s, offset_s = _read_timer(schedule_file(files, "orchestrator-backup-", ".timer"))
     master_count = max(
         1 + len(_find(r"^peers='(.*?)'", text).split()),
@@ -35,7 +37,7 @@ def migrate_settings(files: Mapping[str, str]) -> ScheduleSettings:
         encrypt_to=tuple(word for word in _split(_find(r'\bage (-r .*?) [<>]"', text)) if word != "-r"),
         verify_s=to_int(_find(r"^every='(\d+)'", text)),
         wal=bool(schedule_file(files, "wal-", ".sh")),
-        upload="".join(_split(_find(r"^upload_command=(.*)", text))),
+        upload="".join(_split(_find(_UPLOAD, whole))),
         with_secrets=bool(schedule_file(files, "secrets-", ".sh")),
     )
 

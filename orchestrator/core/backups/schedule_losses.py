@@ -5,8 +5,8 @@ from dataclasses import replace
 
 from orchestrator.core.backups.installed import schedule_options
 from orchestrator.core.backups.plaintext import ENCRYPTION_ADVICE
-from orchestrator.core.backups.schedule_room import retained_count
-from orchestrator.core.backups.schedules import DEFAULT_KEEP, ScheduleSettings
+from orchestrator.core.backups.schedule_room import BackupDisk, retained_count
+from orchestrator.core.backups.schedules import DEFAULT_KEEP, FREE_DISK_PERCENT, ScheduleSettings
 from orchestrator.core.backups.upload_command import find_ignored_refusal
 from orchestrator.core.backups.uploads import command_variables
 from orchestrator.core.model.check_name import Check
@@ -17,17 +17,20 @@ _RETENTION = frozenset(("keep", "keep_days"))
 
 
 def check_omissions(
-    installed: ScheduleSettings, wanted: ScheduleSettings, typed: Collection[str], stored_count: int = 0
+    installed: ScheduleSettings, wanted: ScheduleSettings, typed: Collection[str], disks: Collection[BackupDisk] = ()
 ) -> Iterator[Finding]:
-    """Yield a blocker for each loss.
-
-    ``typed`` are the names of the options on the command line, as in a `NextStep`. ``stored_count`` is the largest
-    number of backups that a master has.
-    """
+    """Yield a blocker for each loss. ``typed`` are the names of the options on the command line, as in a `NextStep`."""
+    stored_count = max((disk.stored_count for disk in disks), default=0)
+    remedy = "to accept that: --override schedule-retention"
     if _RETENTION.isdisjoint(typed) and _keeps_more_than_default(installed, wanted, stored_count):
         option = f"--keep {installed.keep}" if installed.keep else f"--keep-days {installed.keep_days}"
         what = f"without the installed {option}, all but the newest {DEFAULT_KEEP} backups would be deleted"
-        remedy = "to accept that: --override schedule-retention"
+        yield block(Check.SCHEDULE_RETENTION, "", what, remedy, can_override=True)
+    elif _would_delete_for_room(installed, wanted, disks):
+        what = (
+            f"without the installed --keep {installed.keep}, backups beyond the newest {DEFAULT_KEEP} would be deleted "
+            f"early, to keep {FREE_DISK_PERCENT}% of {wanted.directory} free"
+        )
         yield block(Check.SCHEDULE_RETENTION, "", what, remedy, can_override=True)
     if installed.encrypt_to and not wanted.encrypt_to:
         what = "without the installed --encrypt-to, every Secret would be stored in plain text"
@@ -51,19 +54,29 @@ def _keeps_more_than_default(installed: ScheduleSettings, wanted: ScheduleSettin
     return count is not None and count > DEFAULT_KEEP
 
 
+def _would_delete_for_room(
+    installed: ScheduleSettings, wanted: ScheduleSettings, disks: Collection[BackupDisk]
+) -> bool:
+    """Return whether a dropped `--keep` lets the next job delete backups, as in ``templates/units/room.sh``."""
+    drops_keep = wanted.keep is None and (installed.keep or 0) > DEFAULT_KEEP
+    return drops_keep and any(disk.is_short_of_room(with_wal=wanted.wal) for disk in disks)
+
+
 def suggest_keeping(
     cluster: str,
     installed: ScheduleSettings,
     wanted: ScheduleSettings,
     typed: Collection[str],
     overrides: Collection[str],
+    disks: Collection[BackupDisk] = (),
 ) -> NextStep:
     """Return the typed command with the installed options that it lacks, as far as they can be combined.
 
     A loss that the operator has accepted with one of the ``overrides`` is not undone.
     """
     left_out = set(typed)
-    if not _RETENTION.isdisjoint(typed) or Check.SCHEDULE_RETENTION in overrides:
+    has_own_retention = not _RETENTION.isdisjoint(typed) and not _would_delete_for_room(installed, wanted, disks)
+    if has_own_retention or Check.SCHEDULE_RETENTION in overrides:
         left_out |= _RETENTION
     if wanted.upload or Check.SCHEDULE_UPLOAD in overrides:
         left_out |= {"upload", "unencrypted"}

@@ -12,6 +12,9 @@ from orchestrator.core.text import format_size, pluralize, to_int
 from orchestrator.core.times import DAY_S
 from orchestrator.errors import NextStep, suggest_retry
 
+_WAL_SEGMENT_BYTES = 64 << 20
+_ARCHIVER_RESERVE_BYTES = 1 << 30
+
 
 @dataclass(frozen=True, slots=True)
 class BackupDisk:
@@ -37,6 +40,14 @@ class BackupDisk:
     @property
     def is_share(self) -> bool:
         return ":/" in self.device or self.device.startswith("//")
+
+    def is_short_of_room(self, *, with_wal: bool) -> bool:
+        """Return whether the next job would make room. Like ``templates/units/room.sh``, it looks one period ahead."""
+        free_bytes = self.free_bytes - 2 * self.backup_bytes  # the job's own backup, and that of the following job
+        if not with_wal:
+            return free_bytes < self.reserve_bytes
+        archiver_bytes = 2 * self.backup_bytes + _ARCHIVER_RESERVE_BYTES
+        return free_bytes - _WAL_SEGMENT_BYTES < max(self.reserve_bytes, archiver_bytes)
 
 
 def estimate_backup_bytes(hosts: Collection[HostFacts]) -> int:

@@ -3,6 +3,7 @@
 import json
 import lzma
 import random
+import re
 import shlex
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +18,7 @@ from orchestrator.core.backups.schedule_losses import check_omissions, refuse_un
 from orchestrator.core.backups.schedule_room import BackupDisk, check_room, estimate_backup_bytes, suggest_fewer
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.backups.schedules import ScheduleSettings, scheduled_jobs, timer_period
+from orchestrator.core.checks import blockers
 from orchestrator.core.hosts.host_facts import LiveMember
 from orchestrator.errors import RefusedError
 from tests.support import builders
@@ -81,7 +83,33 @@ def test_only_an_omission_that_loses_data_is_refused(installed, options, lost):
 @pytest.mark.parametrize("keep", ["", "--keep 100"])
 def test_backups_from_an_earlier_period_count(keep, stored_count, is_refused):
     installed, _ = parse(f"--every 1d --keep-days 7 {keep}")
-    assert any(check_omissions(installed, *parse("--every 1d"), stored_count)) == is_refused
+    disk = BackupDisk("/dev/a", 100 * GIB, 50 * GIB, 0, GIB, stored_count)
+    assert any(check_omissions(installed, *parse("--every 1d"), [disk])) == is_refused
+
+
+@pytest.mark.parametrize(
+    ("before", "options", "free_gib", "is_refused"),
+    [
+        ("--keep 100 --keep-days 90", "--keep-days 90", 12, True),
+        ("--keep 100", "--keep-days 30", 12, True),
+        ("--keep 100 --keep-days 90", "--keep-days 90", 15.5, True),  # the next backups will use the rest
+        ("--keep 100 --keep-days 90", "--keep-days 90", 20, False),
+        ("--keep 100 --keep-days 90", "--keep 50 --keep-days 90", 12, False),
+        ("--keep 28 --keep-days 90", "--keep-days 90", 12, False),
+        ("--keep-days 90", "--keep-days 90", 12, False),
+    ],
+)
+def test_keep_is_not_dropped_on_a_full_disk(before, options, free_gib, is_refused):
+    installed, _ = parse(before)
+    disks = [BackupDisk("nas:/etcd", 100 * GIB, int(free_gib * GIB), 30 * GIB, GIB // 2, 61)]
+    names = [finding.name for finding in check_omissions(installed, *parse(options), disks)]
+    assert names == (["schedule-retention"] if is_refused else [])
+    if is_refused:
+        step = suggest_keeping("prod-1", installed, *parse(options), (), disks)
+        kept, typed = parse(render_after(f"backup schedule -i c.yml {options}")(step).partition("c.yml")[2])
+        assert (kept.keep, kept.keep_days) == (100, parse(options)[0].keep_days)
+        assert not list(check_omissions(installed, kept, typed, disks))
+        assert not blockers(tuple(check_room(installed, kept, {"master-1": disks[0]})))
 
 
 def generate_options(choose):
@@ -218,6 +246,19 @@ def test_every_format_is_migrated_and_renewed_without_a_refusal_or_a_backup(old)
     refuse_unsafe_upload(installed, expected, unencrypted=False)
     before = scheduled_jobs(INVENTORY.masters[0], "prod-1", files)
     assert choose_first_jobs(read_settings(files), expected, before, jobs_of(expected)) == ()
+
+
+@pytest.mark.parametrize(
+    "upload", ['age -r age1own <"$FILE" | store "$NAME"', 'age -r age1own -o /a/"$NAME" "$FILE"', "put $((now % 7))"]
+)
+def test_upload_command_is_not_read_as_other_settings(upload):
+    for old in OLD_SCHEDULES:
+        if not old["settings"].get("upload"):
+            continue
+        files = old["files"]["master-1"]
+        line = f"upload_command={shlex.quote(upload)}"
+        changed = {path: re.sub("(?m)^upload_command=.*", line, text) for path, text in reversed(files.items())}
+        assert read_settings(changed) == replace(read_settings(files), upload=upload)
 
 
 @pytest.mark.parametrize("copy", ["", "{", '{"format":6,"settings":{}}', "older"])
