@@ -1,6 +1,7 @@
 """The CA of a demo or a lab, and the certificates that it issues. The keys are disposable and valid for 90 days."""
 
 import ipaddress
+import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -10,6 +11,7 @@ from typing import Self
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.utils import CryptographyDeprecationWarning
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 VALIDITY = timedelta(days=90)
@@ -54,6 +56,18 @@ class CertificateAuthority:
         builder = builder.add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
         return cls(builder.sign(key, hashes.SHA256()), key)
 
+    @classmethod
+    def nonconforming(cls, name: str) -> Self:
+        """Create a CA that breaks RFC 5280 as real ones do.
+
+        It lacks a key usage, as after a plain `openssl req -x509`. Its serial number is 0, as kubeadm's was up to 1.27.
+        """
+        key = ec.generate_private_key(ec.SECP256R1())
+        builder = _builder(name, name, key.public_key(), serial_number=0)
+        builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
+        with warnings.catch_warnings(action="ignore", category=CryptographyDeprecationWarning):
+            return cls(builder.sign(key, hashes.SHA256()), key)
+
     @property
     def pem(self) -> bytes:
         """The CA certificate in PEM format."""
@@ -90,14 +104,18 @@ class CertificateAuthority:
 
 
 def _builder(
-    name: str, issuer: str, key: ec.EllipticCurvePublicKey, valid: timedelta = VALIDITY
+    name: str,
+    issuer: str,
+    key: ec.EllipticCurvePublicKey,
+    valid: timedelta = VALIDITY,
+    serial_number: int | None = None,
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
     return x509.CertificateBuilder(
         issuer_name=_common_name(issuer),
         subject_name=_common_name(name),
         public_key=key,
-        serial_number=x509.random_serial_number(),
+        serial_number=x509.random_serial_number() if serial_number is None else serial_number,
         not_valid_before=now - timedelta(days=1),
         not_valid_after=now + valid,
     )

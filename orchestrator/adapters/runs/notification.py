@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Mapping
@@ -41,8 +42,12 @@ def _post(address: str, report: Mapping[str, Any]) -> str:
     request = urllib.request.Request(  # noqa: S310 - the scheme is known
         address, json.dumps(report).encode(), {"Content-Type": "application/json"}
     )
+    context = ssl.create_default_context()
+    # Like curl, accept a private CA that lacks a key usage or key identifiers. The chain, name and dates still count.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    opener = urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=context))
     try:
-        with urllib.request.build_opener(_NoRedirects).open(request, timeout=NOTIFY_S):
+        with opener.open(request, timeout=NOTIFY_S):
             return ""
     except urllib.error.HTTPError as error:
         with error:

@@ -1,7 +1,10 @@
 """The operator's executable and URLs are notified when a run ends. A failed notification does not fail the run."""
 
 import json
+import ssl
 from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from threading import Thread
@@ -9,6 +12,7 @@ from typing import Any, cast
 
 import pytest
 
+from harness.certificates import CertificateAuthority
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs.notification import send_notification
 from orchestrator.app.runs.notify import NOTIFY_ENV_VAR, notify
@@ -60,6 +64,12 @@ REPORT = {"title": "Restore of prod-1", "sentence": "COMPLETE", "is_complete": T
 
 @pytest.fixture
 def webhook() -> Iterator[tuple[str, list[Any]]]:
+    with serve_webhook() as served:
+        yield served
+
+
+@contextmanager
+def serve_webhook(tls: ssl.SSLContext | None = None) -> Iterator[tuple[str, list[Any]]]:
     """A web server's host:port, and the list of JSON bodies that it receives."""
     received: list[Any] = []
 
@@ -77,6 +87,8 @@ def webhook() -> Iterator[tuple[str, list[Any]]]:
         def log_message(self, *_: object) -> None: ...
 
     with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         yield f"127.0.0.1:{server.server_port}", received
         server.shutdown()
@@ -143,3 +155,27 @@ def test_markup_from_hosts_is_escaped(webhook: tuple[str, list[Any]], form: str,
     assert send_notification(f"json://{address}/?format={form}", {**REPORT, "sentence": "<b>disk</b> [x](y)"}) == ""
     assert escaped in received[0]["message"]
     assert "<b>" not in received[0]["message"]
+
+
+@pytest.mark.parametrize(
+    ("name", "valid_hours", "is_trusted", "reason"),
+    [
+        ("127.0.0.1", 1, True, ""),
+        ("other.example.com", 1, True, "mismatch"),
+        ("127.0.0.1", -1, True, "expired"),
+        ("127.0.0.1", 1, False, "issuer"),
+    ],
+)
+def test_private_ca_need_not_be_perfect(name, valid_hours, is_trusted, reason, tmp_path, monkeypatch):
+    authority = CertificateAuthority.nonconforming("private")
+    authority.issue(tmp_path / "server", [name], timedelta(hours=valid_hours))
+    trusted = authority if is_trusted else CertificateAuthority.new("other")
+    (tmp_path / "ca.crt").write_bytes(trusted.pem)
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.crt"))
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "server.crt", tmp_path / "server.key")
+
+    with serve_webhook(tls) as (address, received):
+        failure = send_notification(f"https://{address}/", REPORT)
+    assert reason in failure
+    assert received == ([] if reason else [REPORT])
