@@ -29,6 +29,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_directories, query_schedules
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.checks.origin import is_of_these_masters
+from orchestrator.core.checks.snapshot import check_replay_is_confirmed
 from orchestrator.core.diagnosis.advice import Diagnosis, diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
 from orchestrator.core.diagnosis.findings import cause_findings
@@ -80,6 +81,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     observation = preflight.observation
     if source and scan:
         objects = await check_objects(cluster, scan, observation.facts_by_host)
+        objects += check_replay_is_confirmed(scan.parsed)
         preflight = preflight.with_findings(objects, request.overrides)
         observations = first_observations(cluster, observation, source.address, scan.versions(source.metadata))
         observations = replace(observations, snapshot_facts=scan.facts)

@@ -19,7 +19,7 @@ from orchestrator.app.fleet.namesakes import find_conflict
 from orchestrator.app.fleet.task import ClusterOutcome, ClusterTask, find_newest_backup
 from orchestrator.app.objects.inspection import verify_file
 from orchestrator.app.rebuild.archive_trial import try_archive
-from orchestrator.app.rehearsal.backup_checks import check_is_kubernetes
+from orchestrator.app.rehearsal.backup_checks import check_file_alone
 from orchestrator.app.rehearsal.local import rehearse
 from orchestrator.app.runs import history
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -112,7 +112,7 @@ async def _verify(task: ClusterTask, session: Session) -> ClusterOutcome:
     with interruptible():
         verification = verify_file(source, session.reporter)
     if verification.is_sound and not cluster_uid(backup.metadata):  # that UID is from a Kubernetes object
-        refuse_blocked(check_is_kubernetes(source, session.reporter))
+        refuse_blocked(check_file_alone(source, session.reporter))
     lines = (f"{source.address}: {describe_verdict(verification)}", *verification.damages[:1])
     summary = "; ".join(lines)
     error = (
@@ -129,7 +129,7 @@ async def _rehearse(task: ClusterTask, session: Session) -> ClusterOutcome:
     source = await _load(location, task, session)
     with interruptible():
         rehearsal = rehearse(source, Path(task.etcd) if task.etcd else None, session.reporter)
-    rehearsal = replace(rehearsal, findings=check_is_kubernetes(source, session.reporter))
+    rehearsal = replace(rehearsal, findings=check_file_alone(source, session.reporter))
     if rehearsal.is_served:
         identity = Path(task.identity) if task.identity else None
         rehearsal = replace(rehearsal, rebuild=await try_archive(source, identity, session))

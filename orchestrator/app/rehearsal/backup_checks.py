@@ -15,12 +15,12 @@ from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.core.checks.key_trial import check_chosen_keys
-from orchestrator.core.checks.snapshot import check_has_objects
+from orchestrator.core.checks.snapshot import check_has_objects, check_replay_is_confirmed
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, sort_findings, unchecked
 from orchestrator.core.rehearsal.backup_checks import about_the_backup
 from orchestrator.errors import OrchestratorError
-from orchestrator.etcd.keyspace import Keyspace
+from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.contents import Contents, ContentsReader
 from orchestrator.ports import Reporter
 
@@ -29,10 +29,10 @@ _UNCHECKED = "whether `plan` accepts this backup"
 
 async def check_backup(source: ReadableSnapshot, keys: EncryptionKeys | None, session: Session) -> tuple[Finding, ...]:
     """``keys`` are those of `--encryption-config`. Raises SnapshotError if the file is damaged."""
-    keyspace, contents = _read(source.path, session.reporter)
-    findings = list(check_has_objects(contents))
+    snapshot, contents = _read(source.path, session.reporter)
+    findings = [*check_has_objects(contents), *check_replay_is_confirmed(snapshot)]
     if keys and contents.encryption:
-        findings += check_chosen_keys(EncryptedValues.of(keyspace, contents.prefix).unreadable_with(keys))
+        findings += check_chosen_keys(EncryptedValues.of(snapshot.keys, contents.prefix).unreadable_with(keys))
     if session.has_inventory:
         try:
             findings += await _check_against_masters(source, await session.cluster(needs=()))
@@ -44,17 +44,17 @@ async def check_backup(source: ReadableSnapshot, keys: EncryptionKeys | None, se
     return sort_findings(dict.fromkeys(findings))
 
 
-def check_is_kubernetes(source: ReadableSnapshot, reporter: Reporter) -> tuple[Finding, ...]:
-    """Run the one check that needs neither SSH nor keys. Raises SnapshotError if the file is damaged."""
-    _, contents = _read(source.path, reporter)
-    return tuple(check_has_objects(contents))
+def check_file_alone(source: ReadableSnapshot, reporter: Reporter) -> tuple[Finding, ...]:
+    """Run the checks that need neither SSH nor keys. Raises SnapshotError if the file is damaged."""
+    snapshot, contents = _read(source.path, reporter)
+    return (*check_has_objects(contents), *check_replay_is_confirmed(snapshot))
 
 
-def _read(path: Path, reporter: Reporter) -> tuple[Keyspace, Contents]:
+def _read(path: Path, reporter: Reporter) -> tuple[ParsedSnapshot, Contents]:
     reader = ContentsReader()
     with interruptible(), reading_progress(path, reporter) as progress:
         snapshot = open_snapshot(path, reader, allow_unhashed=True, progress=progress)
-    return snapshot.keys, reader.result()
+    return snapshot, reader.result()
 
 
 async def _check_against_masters(source: ReadableSnapshot, whole: Cluster) -> Iterable[Finding]:

@@ -14,15 +14,15 @@ from orchestrator.app.session.authorities import compare_ca, remember_authoritie
 from orchestrator.app.session.checking import PreflightResult, resolve_strategy, restore_method
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.snapshot import check_replay_is_confirmed
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.plan import StrategyName, ToolFile
-from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.model.settings import PlannedSettings
-from orchestrator.errors import RefusedError, UsageError
-from orchestrator.etcd.bbolt import read_meta
+from orchestrator.errors import UsageError
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,7 @@ async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> Checke
     take_over = request.take_over
     strategy = resolve_strategy(cluster, request.strategy or prepared.default_strategy(cluster))
     tool = describe_tool(request.tool) if request.tool else None
-    _refuse_unconfirmed_replay(prepared.source, prepared.scan)
+    refuse_blocked(check_replay_is_confirmed(prepared.scan.parsed))
     predecessor = await find_predecessor(cluster, take_over) if take_over else None
     remember_authorities(cluster, prepared.scan.outlines)
     preflight, settings = await prepared.check(restore_method(strategy, tool, take_over), cluster)
@@ -75,14 +75,6 @@ async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> Checke
     preflight = preflight.with_findings((*other_ca, *objects), request.overrides)
     masters = {host.name: preflight.observation.facts_by_host[host.name] for host in cluster.inventory.masters}
     return CheckedRestore(prepared, preflight, strategy, tool, settings, predecessor, masters)
-
-
-def _refuse_unconfirmed_replay(source: ReadableSnapshot, scan: SnapshotScan) -> None:
-    if read_meta(scan.parsed.keys.buffer).transaction == UNCONFIRMED_TRANSACTION:
-        raise RefusedError(
-            f"{source.address} was replayed, but no real etcd has confirmed it; use its base snapshot and add "
-            f"--at {scan.facts.revision}, or repeat `snapshot replay` with -i or --etcd"
-        )
 
 
 def describe_tool(path: Path) -> ToolFile:

@@ -11,8 +11,9 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.model.rebuild import Move
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.text import join_names, shell_line
-from orchestrator.etcd.snapshot import SnapshotFacts, SnapshotMember
+from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts, SnapshotMember
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.registry import api_resource
 
@@ -55,6 +56,16 @@ def check_has_objects(contents: Contents) -> Iterator[Finding]:
         what = "the snapshot has no Kubernetes objects: it is of an empty etcd, or of another application's"
         remedy = "choose another backup, and find out which etcd this one was taken from"
         yield block(Check.OTHER_CLUSTER, "", what, remedy, can_override=True)
+
+
+def check_replay_is_confirmed(snapshot: ParsedSnapshot) -> Iterator[Finding]:
+    if snapshot.database.meta.transaction == UNCONFIRMED_TRANSACTION:
+        what = "the snapshot was replayed, but no real etcd has confirmed it"
+        remedy = (
+            f"restore its base snapshot with --at {snapshot.facts.revision}, "
+            "or repeat `snapshot replay` with -i or --etcd"
+        )
+        yield block(Check.UNCONFIRMED_REPLAY, "", what, remedy)
 
 
 def _is_configured(member: SnapshotMember, configs: Sequence[EtcdConfig]) -> bool:

@@ -138,6 +138,7 @@ class Check(StrEnum):
     SUPERSEDED = "superseded"
     TOOL = "tool"
     TOOLS = "tools"
+    UNCONFIRMED_REPLAY = "unconfirmed-replay"
     UNHASHED = "unhashed"
     UNITS = "units"
     UNKNOWN_API_SERVER = "unknown-api-server"

@@ -11,6 +11,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 from orchestrator.core.checks import blockers
 from orchestrator.core.hosts.trust import Trust
+from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import NotConfirmedError, RefusedError
 from orchestrator.etcd.history import KeyVersion
@@ -22,6 +23,7 @@ from tests.support.facts_text import facts_text
 SECRET = b"/registry/secrets/shop/password"
 NAMESPACE = (b"/registry/namespaces/shop", b'{"metadata":{"name":"shop"}}')
 ENCRYPTED = (NAMESPACE, (SECRET, encrypt(SECRET, b"k8s\0", OLD_KEY)))
+UNCONFIRMED = {"values": [NAMESPACE], "transaction": UNCONFIRMED_TRANSACTION}
 OWN_MEMBER = [(b"1", b'{"name":"etcd0","peerURLs":["https://etcd0.kublr.local:2380"]}')]
 OTHER_MEMBER = [(b"1", b'{"name":"default","peerURLs":["http://localhost:2380"]}')]
 
@@ -45,8 +47,8 @@ def give_keys(site, *rules):
     return print_on_hosts(site, "recover/keys.sh", text)
 
 
-def write_backup(site, values, members=OWN_MEMBER, version=b"3.5.0"):
-    body = snapshot_bytes(base_buckets(values, members=members, cluster=[(b"clusterVersion", version)]))
+def write_backup(site, values, members=OWN_MEMBER, version=b"3.5.0", transaction=5):
+    body = snapshot_bytes(base_buckets(values, members=members, cluster=[(b"clusterVersion", version)]), transaction)
     (site.directory / "backup.db").write_bytes(body + sha256(body).digest())
 
 
@@ -63,6 +65,7 @@ async def rehearse(site):
         pytest.param({"values": [(b"/service/db/leader", b"a")]}, rule(OLD_KEY), "no Kubernetes", id="Patroni's"),
         pytest.param({"values": [NAMESPACE], "members": OTHER_MEMBER}, rule(OLD_KEY), "members", id="other cluster"),
         pytest.param({"values": [NAMESPACE], "version": b"3.7.0"}, rule(OLD_KEY), "etcd 3.7", id="newer etcd"),
+        pytest.param(UNCONFIRMED, rule(OLD_KEY), "no real etcd has confirmed", id="unconfirmed replay"),
         pytest.param({"values": ENCRYPTED}, rule(NEW_KEY, name="key2"), "aescbc key1", id="retired key"),
         pytest.param({"values": ENCRYPTED}, rule(NEW_KEY), "aescbc key1 was replaced", id="replaced key"),
     ],
