@@ -131,7 +131,7 @@ def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outa
     if is_up or (PhaseName.START in names and names.index(name) > names.index(PhaseName.START)):
         late = join_names(sorted(late_masters(plan, records)))
         return f"etcd is running again on every master{f' except {late}' if late else ''}"
-    duration = f" for {format_duration(outage.seconds(now_s))}" if outage else ""
+    duration = _describe_duration(plan, outage, now_s)
     masters = pluralize(len(down), "master")
     match name:
         case PhaseName.STOP:
@@ -140,6 +140,16 @@ def _describe_services(plan: Plan, records: RecordsByHost, name: PhaseName, outa
             text = f"etcd is starting on {masters}, and is not verified yet"
             return f"{text}; control plane outage{duration}" if duration else text
     return f"etcd is down on {masters}{duration}"
+
+
+def _describe_duration(plan: Plan, outage: Outage | None, now_s: float) -> str:
+    """Count the pause for the volumes too, unlike the result: the services are down meanwhile."""
+    if outage is None:
+        return ""
+    duration = format_duration(now_s - outage.began_s)
+    if plan.undoes or not plan.had_quorum:  # the services may have been down before this run
+        return f" for at least {duration}"
+    return f" for {duration}"
 
 
 def _starts_outage(step: str) -> bool:

@@ -95,3 +95,7 @@ def test_run_on_another_laptop_suggests_watching() -> None:
         f"RUNNING in phase 7/13 (move the current data aside) on {builders.LAPTOP}, {BEFORE}; "
     )
     assert [choice.step for choice in summary.choices] == [suggest_command("status", watch=True)]
+
+
+def test_the_services_are_down_during_the_pause_too():
+    assert "down on 3 masters for 4m10s" in summary_in(PhaseName.KEEP, Outage(1000.0, paused_s=210)).sentence
