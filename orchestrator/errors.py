@@ -54,6 +54,14 @@ class NextStep:
         return replace(self, options=kept | options)
 
 
+@dataclass(frozen=True, slots=True)
+class Task:
+    """Something that the operator does before an error's next step: a sentence, and the command that does it."""
+
+    text: str
+    step: NextStep | None = None
+
+
 Render = Callable[[NextStep], str]
 """Returns a suggestion as a shell line, or an empty string if it could not run. `cli` supplies it."""
 
@@ -97,6 +105,7 @@ class OrchestratorError(Exception):
     Attributes:
         message: What failed, where and why. If no command can fix the problem, the message also says what to do.
             Each further line is indented by two spaces.
+        tasks: What to do before the next step. The screen ends with them.
         details: The path of a file on the laptop with more information, or an empty string.
         down: For each host, the components that a run has stopped and not restarted. None if this is not yet known.
         is_lasting: Whether the same command fails again until someone removes the cause. Each class has a default.
@@ -111,6 +120,7 @@ class OrchestratorError(Exception):
             self.is_lasting = is_lasting
         self.message = message
         self.next_step = next_step
+        self.tasks: Sequence[Task] = ()
         self.details = ""
         self.down: Mapping[str, Sequence[str]] | None = None
 

@@ -24,11 +24,13 @@ from orchestrator.core.report.error import ErrorDocument, error_json, with_error
 from orchestrator.core.report.output import Export, Result, Suggesting
 from orchestrator.core.text import ADVISED_OPTION, name_commands
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
-from orchestrator.errors import OrchestratorError, suggest_command, suggest_retry
+from orchestrator.errors import AwaitsOperatorError, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
+lazy from orchestrator.app.runs.awaited import forget_awaited_runs
 lazy from orchestrator.app.runs.outage import record_down_components
 lazy from orchestrator.core.report.runs.result import CompletedRun
 
+_REPLACING_DATA = ("restore", "apply", "rollback")
 _json_printed = False
 """Whether this command has printed its JSON document."""
 
@@ -178,10 +180,13 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
 
     With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
     """
-    next_step = render_remedy(error, typed_choices(), str(inventory or ""))
+    typed = typed_choices()
+    if typed.command in _REPLACING_DATA and not isinstance(error, AwaitsOperatorError):
+        forget_awaited_runs()
+    next_step = render_remedy(error, typed, str(inventory or ""))
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone
-        print_error(stderr_console(), error, next_step, log)
+        print_error(stderr_console(), error, next_step, log, lambda step: render(step, typed, str(inventory or "")))
     # Look at sys.argv, because a command with an invalid option fails before `--json` is parsed.
     if "--json" in sys.argv[1:] and not _json_printed:
         with suppress(OSError):

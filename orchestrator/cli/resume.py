@@ -41,6 +41,7 @@ def resume(
     """Continue an interrupted run.
 
     If another laptop started the run, the command first shows the plan and asks you to confirm it.
+    After exit code 21, it checks the applications again.
 
     Example: orchestrator resume -i cluster.yml
     """

@@ -12,7 +12,8 @@ from orchestrator.adapters.screen.layout import (
     print_whole,
 )
 from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
-from orchestrator.errors import OrchestratorError
+from orchestrator.core.text import printable
+from orchestrator.errors import OrchestratorError, Render, render_nothing
 
 _OWN_LINE_BREAK = re.compile(r"\n(?=  )(?! *(?:next|then|or):)")
 """Our own continuation lines are indented and are not suggestions. Any other newline comes from untrusted text."""
@@ -24,8 +25,16 @@ def print_stopped_components(console: Console, down: Mapping[str, Sequence[str]]
         print_text(console, line, f"{DOWN_LABEL}: ", "bold red")
 
 
-def print_error(console: Console, error: OrchestratorError, next_command: str = "", log: str = "") -> None:
+def print_error(
+    console: Console, error: OrchestratorError, next_command: str = "", log: str = "", render: Render = render_nothing
+) -> None:
     print_error_text(console, error, log)
+    if error.tasks:
+        console.print()
+    for task in error.tasks:
+        print_text(console, printable(task.text))
+        if task.step and (command := render(task.step)):
+            print_whole(console, command, "  ")
     print_next_command(console, next_command)
 
 

@@ -17,6 +17,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.app.runs.awaited import remember_ending
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
@@ -41,9 +42,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory, new_attempt_name
 from orchestrator.app.session.member_hashes import MemberHasher
 from orchestrator.app.session.terminal import ask
-from orchestrator.core.health.waiting import fenced_databases
 from orchestrator.core.inventory.inventory import Role
-from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
@@ -53,7 +52,7 @@ from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun, next_command
-from orchestrator.core.report.runs.waiting import waiting_error
+from orchestrator.core.report.runs.waiting import required_health_error, waiting_error
 from orchestrator.core.runs.down import still_down
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.timeline import Event, find_outage, merge_events, seconds_before
@@ -148,7 +147,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     try:
         completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
         completed = await _with_applications(cluster, completed, attempt.options, disks)
-        completed = replace(completed, next_backup=await suggest_backup(cluster, plan))
+        completed = replace(completed, next_backup=await suggest_backup(cluster, plan, completed.result.up_at_s))
         completed = replace(completed, missing_schedule=await look_for_missing_schedule(cluster, plan))
     except _ImmediateExitError:  # exit without waiting for notifications
         write_attempt_report(plan, cluster.clock)
@@ -159,6 +158,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
             error.details = str(path or "")
             await notify(cluster, path)
         raise
+    remember_ending(plan.inventory.cluster, plan.run, awaits_operator=completed.awaits_operator)
     path = write_attempt_report(plan, cluster.clock, completed)
     await notify(cluster, path)
     if path is None:
@@ -188,7 +188,7 @@ async def _with_applications(
     health = await check_applications(cluster, completed, disks)
     error = completed.error
     if error is None and options.require_healthy:
-        error = unhealthy_error(health, first_release_step(fenced_databases(completed.plan, health)))
+        error = required_health_error(completed.plan, health)
     error = error or waiting_error(completed.plan, health)
     return replace(completed, health=health, error=error, total_s=cluster.clock.steady_time() - cluster.started_s)
 

@@ -1,6 +1,7 @@
 """Suggest what the scheduled backups need after a run: a first backup, or their schedule on new masters."""
 
 import asyncio
+from collections.abc import Sequence
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
@@ -13,10 +14,10 @@ from orchestrator.core.timeouts import reading_s
 from orchestrator.errors import NextStep, suggest_command
 
 
-async def suggest_backup(cluster: Cluster, plan: Plan) -> NextStep | None:
+async def suggest_backup(cluster: Cluster, plan: Plan, up_at_s: float | None) -> NextStep | None:
     """Return the command that takes a scheduled backup, if a restored master archives its WAL.
 
-    A restored member begins a new WAL, which continues no older backup.
+    A restored member begins a new WAL, which continues no older backup. ``up_at_s`` is when the outage ended.
     """
     if plan.snapshot is None or plan.leaves_no_quorum:
         return None
@@ -26,10 +27,24 @@ async def suggest_backup(cluster: Cluster, plan: Plan) -> NextStep | None:
         query_script("observe/existing.sh", {"paths": (f"{host.paths.state}/wal-{name}.sh",)}) for host in masters
     ]
     outputs = await asyncio.gather(*map(cluster.query, (host.name for host in masters), queries, strict=True))
-    for host, output in zip(masters, outputs, strict=True):
-        if output.exit_code == 0 and output.text.strip():
-            return suggest_on_host(host.name, [f"systemctl start orchestrator-backup-{name}.service"], plan.inventory)
-    return None
+    answers = zip(masters, outputs, strict=True)
+    archivers = [host.name for host, output in answers if output.exit_code == 0 and output.text.strip()]
+    if not archivers or await _has_backup_since(cluster, archivers, up_at_s):
+        return None
+    return suggest_on_host(archivers[0], [f"systemctl start orchestrator-backup-{name}.service"], plan.inventory)
+
+
+async def _has_backup_since(cluster: Cluster, masters: Sequence[str], up_at_s: float | None) -> bool:
+    """Look only if an earlier attempt has ended the outage. Ages are compared, because the clocks may differ."""
+    if up_at_s is None or up_at_s >= cluster.started_s:
+        return False
+    restored_ago_s = cluster.clock.steady_time() - up_at_s
+    answer = await optional(query_schedules(cluster, masters), reading_s(0))
+    if isinstance(answer, Unavailable):
+        return False
+    schedules, _ = answer
+    ages_s = [schedule.now_s - schedule.good_s for schedule in schedules.values() if schedule.good_s]
+    return any(age_s < restored_ago_s for age_s in ages_s)
 
 
 async def look_for_missing_schedule(cluster: Cluster, plan: Plan) -> MissingSchedule | None:

@@ -30,9 +30,13 @@ def laptop_name() -> str:
     return re.sub(r"[^A-Za-z0-9@._-]", "_", f"{getpass.getuser()}@{socket.gethostname()}")
 
 
+def state_directory() -> Path:
+    return platformdirs.user_state_path("orchestrator")
+
+
 def cluster_directory(cluster: str) -> Path:
     """Return a cluster's directory on the laptop, which has a subdirectory for each run."""
-    return platformdirs.user_state_path("orchestrator") / cluster
+    return state_directory() / cluster
 
 
 def local_run_directory(cluster: str, run: str) -> Path:

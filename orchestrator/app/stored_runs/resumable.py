@@ -8,7 +8,8 @@ from collections.abc import Collection
 
 from orchestrator import __version__
 from orchestrator.adapters.build import release_label
-from orchestrator.app.runs.history import RunState
+from orchestrator.app.runs.awaited import awaited_runs
+from orchestrator.app.runs.history import RunState, newest_run
 from orchestrator.app.runs.workers import with_current_workers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
@@ -21,9 +22,21 @@ from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers, missing_markers
 from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
 from orchestrator.core.text import join_names, printable
-from orchestrator.errors import HaltedError, LockedError, RefusedError, suggest_command
+from orchestrator.errors import HaltedError, LockedError, RefusedError, UsageError, suggest_command
 from orchestrator.etcd.versions import is_newer
 from orchestrator.formats import NEWER_RELEASE_MESSAGE
+
+
+async def find_awaited_run(cluster: Cluster) -> str | None:
+    """Return the newest run, if it has ended with exit code 21 on this laptop, and no other run is open."""
+    awaited = awaited_runs(cluster.inventory.cluster)
+    if not awaited:  # this spares every other `resume` the queries
+        return None
+    try:
+        state = await newest_run(cluster)
+    except UsageError:  # the masters know no run
+        return None
+    return state.run if state.run in awaited else None
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:

@@ -12,7 +12,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.app.stored_runs.loading import connect_for_run
-from orchestrator.app.stored_runs.resumable import ended_before_replacement, prepare_resume
+from orchestrator.app.stored_runs.resumable import ended_before_replacement, find_awaited_run, prepare_resume
 from orchestrator.app.stored_runs.undo import run_or_roll_back_plainly
 from orchestrator.core.backups.locations import LatestScheduled, NewestInDirectory
 from orchestrator.core.model.plan import Plan
@@ -43,9 +43,8 @@ async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
     if snapshot and request.names_file:
         await _refuse_other_snapshot(snapshot.path, cluster, request.run)
     await confirm_destroyed(session, cluster.inventory.left_out)
-    return await continue_run(
-        session, cluster, request.run, Attempt(request.options, snapshot.path if snapshot else None)
-    )
+    run = request.run or await find_awaited_run(cluster)
+    return await continue_run(session, cluster, run, Attempt(request.options, snapshot.path if snapshot else None))
 
 
 async def continue_run(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:

@@ -114,7 +114,7 @@ def test_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, la
             assert "but 1 workload is not ready and 1 webhook blocks writes" in screen, restored
             assert "Deployment office/wiki, 0 of 1 ready" in screen, restored
         with verdict.requires("the printed commands work, and repeat no Job"):
-            assert_printed_commands_work(apps, restored.out)
+            assert_printed_commands_work(apps, restored.out + restored.err)
             apps.assert_no_job_ran(timeline.began_s)
         with verdict.requires("the printed commands repeat no shard"):
             evaluators.finished_shard_repeats_only_if_the_plan_says_so()
@@ -219,7 +219,7 @@ def assert_printed_commands_work(apps, screen):
     with pytest.raises(LabError, match="failed calling webhook"):
         real.kubectl(*create_pod)
     for line in screen.splitlines():
-        command = line.removeprefix("next:").strip()
+        command = line.strip()
         if command.startswith("kubectl "):
             type_command(real, command)
     real.wait(lambda: real.kubectl(*create_pod), "pod that passes the webhook")

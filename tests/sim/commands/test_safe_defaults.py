@@ -9,7 +9,7 @@ from orchestrator.core.leaders.cloudnative_pg import FENCE_ANNOTATION
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.report.plan.overview import summary_lines
 from orchestrator.core.text import format_utc
-from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError
+from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError, UsageError
 from tests.sim.commands.shop import Shop, begin_work, cron_job, finish_work, hide_servers, key_of, unix_time
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.databases import cloudnative_pg
@@ -86,11 +86,13 @@ async def test_a_job_that_is_deleted_after_the_plan_waits_until_resume_sees_it_m
     site.events["stage"] = lambda: delete(site, "shop/pay")
 
     completed = await site.restore()
-    again = await site.resume(completed.plan.run)
+    again = await site.resume()
     job = site.store.live.read("Job", "shop/pay")
     job["spec"]["suspend"] = False
     site.store.write({key_of("Job", "shop/pay"): json.dumps(job).encode()})
-    mended = await site.resume(completed.plan.run)
+    mended = await site.resume()
+    with pytest.raises(UsageError, match="no open run"):
+        await site.resume()
 
     assert completed.error.exit_code == again.error.exit_code == 21
     assert mended.error is None

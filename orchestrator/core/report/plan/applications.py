@@ -79,6 +79,7 @@ _SUSPENSIONS = {
     SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
 }
 """The restore removes the evidence, and the operator needs it to choose between resuming and deleting the Job."""
+_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED)
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
@@ -225,23 +226,39 @@ def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[
     if plan.restores_snapshot:
         # The screen has room for only a few, and a cluster may have dozens of skipped runs.
         writes = sorted(unreleased_writes(plan, health), key=lambda write: not write.awaits_operator)
-        releases += filter(None, map(_release, writes))
+        for write in writes:
+            if write.kind is WriteKind.SUSPEND_JOB:
+                releases += suspended_job_commands(write)
+            elif release := _release(write):
+                releases.append(release)
         releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
+
+
+def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...]:
+    """Return both choices, each with a sentence. A tired operator takes the first, so it must not repeat a payment."""
+    namespace, _, name = write.name.rpartition("/")
+    delete = shell_line(("kubectl", "-n", namespace, "delete", f"job/{name}"))
+    resume = shell_line(("kubectl", "-n", namespace, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}'))
+    state = f"Job {write.name} is suspended"
+    if write.cause:
+        state += f", because {_SUSPENSIONS[write.cause]}"
+    if write.argument:
+        state += f", and blocks CronJob {write.argument} if its concurrencyPolicy is `Forbid`"
+    if write.cause in _COMPLETED:
+        return (
+            (f"{state}. To keep it from running again, delete it:", delete),
+            (f"Or resume Job {write.name}, which REPEATS its work:", resume),
+        )
+    return (
+        (f"{state}. If it must still run, resume it, which repeats its work since the snapshot:", resume),
+        (f"Or delete Job {write.name}, if its work is done:", delete),
+    )
 
 
 def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
     namespace, _, name = write.name.rpartition("/")
     kubectl = ["kubectl", "-n", namespace]
-    if write.kind is WriteKind.SUSPEND_JOB:
-        state = f"Job {write.name} is suspended"
-        if write.cause:
-            state += f", because {_SUSPENSIONS[write.cause]}"
-        if write.argument:
-            state += f", and blocks CronJob {write.argument} if its concurrencyPolicy is `Forbid`"
-        command = [*kubectl, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}']
-        choice = "Delete it if its work is done, or resume it, which repeats its work since the snapshot:"
-        return f"{state}. {choice}", shell_line(command)
     if write.kind is WriteKind.SUSPEND_CRON_JOB:
         command = [*kubectl, "patch", f"cronjob/{name}", "-p", '{"spec":{"suspend":false}}']
         sentence = f"CronJob {write.name} is still suspended, as it was before the restore. To resume it:"

@@ -77,32 +77,36 @@ def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = 
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
     lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]
     lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
-    for webhook in health.failing_webhooks[:MAX_LISTED]:
-        change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
-        lines.append(
-            (WEBHOOK_LABEL, f"{describe_webhook(webhook)}. Fix the webhook, or allow these writes without it:")
-        )
-        lines.append(("", ShellLine(shell_line(("kubectl", "patch", webhook.configuration, "-p", change)))))
+    for sentence, command in map(webhook_command, health.failing_webhooks[:MAX_LISTED]):
+        lines += [(WEBHOOK_LABEL, sentence), ("", ShellLine(command))]
     return tuple(lines)
+
+
+def webhook_command(webhook: FailingWebhook) -> tuple[str, str]:
+    """Return a sentence, and the command that lets writes pass the webhook."""
+    change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
+    sentence = f"{describe_webhook(webhook)}. Fix the webhook, or allow these writes without it:"
+    return sentence, shell_line(("kubectl", "patch", webhook.configuration, "-p", change))
 
 
 def investigate(health: ApplicationHealth) -> NextStep | None:
     """Return the command that shows details of the first problem. A webhook may be the cause of the others."""
     if health.failing_webhooks:
         return suggest_external("kubectl", "describe", health.failing_webhooks[0].configuration)
-    for workload in health.not_back:
-        if workload.pod:
-            return suggest_external("kubectl", "describe", "-n", workload.namespace, f"pod/{workload.pod}")
-    if health.not_back:
-        return suggest_external("kubectl", "get", "events", "-n", health.not_back[0].namespace)
-    return None
+    workloads = [workload for workload in health.not_back if workload.pod] or health.not_back
+    return investigate_workload(workloads[0]) if workloads else None
 
 
-def unhealthy_error(health: ApplicationHealth | None, remedy: NextStep | None = None) -> UnhealthyError | None:
+def investigate_workload(workload: MissingWorkload) -> NextStep:
+    if workload.pod:
+        return suggest_external("kubectl", "describe", "-n", workload.namespace, f"pod/{workload.pod}")
+    return suggest_external("kubectl", "get", "events", "-n", workload.namespace)
+
+
+def unhealthy_error(health: ApplicationHealth | None) -> UnhealthyError | None:
     """``health`` is None if no API server could be queried."""
     problems = describe_problems(health) if health else _UNCONFIRMED
     if problems is None:
         return None
-    next_step = investigate(health) if health else None
     show_pods = suggest_external("kubectl", "get", "pods", "--all-namespaces")
-    return UnhealthyError(f"the run is complete, but {problems}", remedy or next_step or show_pods)
+    return UnhealthyError(f"the run is complete, but {problems}", show_pods)

@@ -125,13 +125,25 @@ class CompletedRun(Summary, Suggesting):
 
     def long_commands(self) -> list[str]:
         """Return the commands that belong in files. Those with bash's `$'...'` do not, because `sh` may misread it."""
-        commands = [text for _, text in self.summary_lines() if isinstance(text, ShellLine)]
+        commands = [text for _, text in self._screen_lines() if isinstance(text, ShellLine)]
         portable = [command for command in commands if "$'" not in command]
         return [command for command in portable if len(command) > _LONGEST_PRINTED_COMMAND]
 
+    def _screen_lines(self) -> Lines:
+        """Leave out each command that follows as a task of the error, and the sentence above it."""
+        tasks = self.error.tasks if self.error else ()
+        following = {task.step.command for task in tasks if task.step}
+        lines: list[tuple[str, str]] = []
+        for label, text in self.summary_lines():
+            if isinstance(text, ShellLine) and text in following:
+                lines.pop()
+            else:
+                lines.append((label, text))
+        return tuple(lines)
+
     def lines(self) -> Lines:
         short_forms = {command: ShellLine(shell_line(("sh", path))) for command, path in self.command_files.items()}
-        lines = tuple((label, short_forms.get(text, text)) for label, text in self.summary_lines())
+        lines = tuple((label, short_forms.get(text, text)) for label, text in self._screen_lines())
         if short_forms:  # a file hides that it runs kubectl, and `sh` has none of the operator's aliases
             lines += (("", "each `sh` file runs kubectl in its current context; the report has the commands in full"),)
         if self.next_backup:

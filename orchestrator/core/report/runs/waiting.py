@@ -1,22 +1,42 @@
 """The error of a run whose data is right, but after which something waits for the operator."""
 
+from collections.abc import Iterable, Iterator
+
 from orchestrator.core.health.result import ApplicationHealth
-from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases
-from orchestrator.core.leaders.wording import first_release_step
+from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases, unreleased_writes
+from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.runs.health import investigate
-from orchestrator.core.text import join_names, printable
-from orchestrator.errors import AwaitsOperatorError, NextStep, suggest_external
+from orchestrator.core.report.plan.applications import suspended_job_commands
+from orchestrator.core.report.runs.health import (
+    UnhealthyError,
+    investigate_workload,
+    unhealthy_error,
+    webhook_command,
+)
+from orchestrator.core.text import MAX_LISTED, join_names, printable
+from orchestrator.errors import AwaitsOperatorError, Task, suggest_command, suggest_external
+
+_CHECK_AGAIN = Task("Then check again, which does not repeat the run:")
 
 
 def waiting_error(plan: Plan, health: ApplicationHealth | None) -> AwaitsOperatorError | None:
     """Return None if nothing waits. ``health`` is None if no API server could be queried."""
-    tasks = waiting_tasks(plan, health)
-    if not tasks:
+    summaries = waiting_tasks(plan, health)
+    if not summaries:
         return None
-    lines = [f"the data is right, so do not repeat the {plan.kind}; but you must still", *tasks]
-    lines.append(f"then `resume {plan.run}` checks again")
-    return AwaitsOperatorError("\n  ".join(lines), _first_step(plan, _only_failing(health)))
+    message = f"the data is right, so do not repeat the {plan.kind}; but you must still {'; '.join(summaries)}"
+    error = AwaitsOperatorError(message, suggest_command("resume", plan.run))
+    error.tasks = (*_tasks(plan, _only_failing(health)), _CHECK_AGAIN)
+    return error
+
+
+def required_health_error(plan: Plan, health: ApplicationHealth | None) -> UnhealthyError | None:
+    """Return the error of `--require-healthy`. `resume` is suggested only if there is something to mend first."""
+    error = unhealthy_error(health)
+    if error and health and (tasks := tuple(_tasks(plan, health))):
+        error.tasks = (*tasks, _CHECK_AGAIN)
+        error.next_step = suggest_command("resume", plan.run, require_healthy=True)
+    return error
 
 
 def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
@@ -39,11 +59,28 @@ def _only_failing(health: ApplicationHealth | None) -> ApplicationHealth:
     return health.model_copy(update={"not_back": failing})
 
 
-def _first_step(plan: Plan, health: ApplicationHealth) -> NextStep:
-    """Return a command that only reads: each of these tasks is a decision."""
-    if step := first_release_step(fenced_databases(plan, health)) or investigate(health):
-        return step
-    for job in awaiting_jobs(plan, health):
-        namespace, _, name = job.partition("/")
-        return suggest_external("kubectl", "describe", "-n", namespace, f"job/{name}")
-    return suggest_external("kubectl", "get", "nodes", "-o", "wide", *health.blind_nodes[:1])
+def _tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
+    """Yield the webhooks first, because they may reject the other commands."""
+    yield from _as_tasks(map(webhook_command, health.failing_webhooks))
+    yield from _as_tasks(leader_commands(fenced_databases(plan, health), health.reset_delays))
+    yield from _job_tasks(plan, health)
+    for workload in health.not_back[:MAX_LISTED]:
+        subject = f"{workload.kind} {workload.namespace}/{workload.name}"
+        yield Task(f"Fix {subject}. This shows why it is not ready:", investigate_workload(workload))
+    if nodes := health.blind_nodes:
+        addresses = suggest_external("kubectl", "get", "nodes", "-o", "wide", *nodes)
+        yield Task("Reboot the machines of these Nodes, which miss every change:", addresses)
+
+
+def _job_tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
+    write_by_job = {write.name: write for write in unreleased_writes(plan, health) if write.awaits_operator}
+    writes = list(write_by_job.values())
+    for write in writes[:MAX_LISTED]:
+        yield from _as_tasks(suspended_job_commands(write))
+    if others := [write.name for write in writes[MAX_LISTED:]]:
+        yield Task(f"These Jobs are suspended too, and the report has their commands: {', '.join(others)}")
+
+
+def _as_tasks(commands: Iterable[tuple[str, str]]) -> Iterator[Task]:
+    for sentence, command in commands:
+        yield Task(sentence, suggest_external(command))

@@ -115,7 +115,7 @@ def roll_back_and_follow_the_advice(scene: Scene, laptop: Laptop) -> None:
 
 def assert_only_the_webhook_waits(ended: FinishedCommand) -> None:
     assert ended.code == 21, ended
-    assert f"you must still fix webhook {WEBHOOK['name']} then " in " ".join(ended.err.split()), ended
+    assert ended.error.endswith(f"you must still fix webhook {WEBHOOK['name']}"), ended
 
 
 def back_up_with_short_certificates(scene: Scene, laptop: Laptop, recipient: str, copy: Path) -> None:

@@ -281,7 +281,7 @@ def test_only_a_workload_that_is_known_to_fail_waits_for_the_operator(world, pod
     if error:
         assert error.exit_code == 21
         assert "do not repeat the restore" in error.message
-        assert error.next_step.arguments == ("describe", "-n", "shop", "pod/web-5d-x")
+        assert error.tasks[0].step.arguments == ("describe", "-n", "shop", "pod/web-5d-x")
 
 
 @pytest.mark.parametrize("relisted_s", [45, 100, 145])

@@ -313,7 +313,7 @@ def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_succe
 def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
     plan = plan_of(protect(forecast_input([cron_job(DUE), job()], [cron_job(), job(FAILED)]))[0])
 
-    (sentence, _), _ = release_lines(plan)
+    (sentence, _), *_ = release_lines(plan)
 
     assert sentence.startswith("Job shop/pay is suspended, because it has failed")
     assert any(text.endswith("resume or delete: shop/pay") for _, text in application_lines(plan, shows_all=False))

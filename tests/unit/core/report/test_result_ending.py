@@ -1,6 +1,8 @@
 """What the end of a restore shows by default, with `-v`, and in the report."""
 
+import re
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -8,7 +10,14 @@ from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.session.session import Session
 from orchestrator.cli.exit import show
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
-from orchestrator.core.model.applications import Applications, Effect, EffectKind
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    ProtectiveWrite,
+    SuspensionCause,
+    WriteKind,
+)
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import make_report
@@ -47,6 +56,39 @@ def test_a_run_that_waits_for_the_operator_is_complete_and_its_report_says_what_
     assert report.is_complete
     assert report.awaits_operator
     assert report.sentence == f"{run.verdict}. Do not repeat the restore, but reboot Node w1"
+
+
+def screen_after_suspensions(run, capsys, causes):
+    writes = [
+        ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name=f"shop/pay{number}", cause=cause, awaits_operator=True)
+        for number, cause in enumerate(causes)
+    ]
+    health = ApplicationHealth(later_protections=tuple(writes))
+    run = replace(run, health=health, error=waiting_error(run.plan, health))
+    with pytest.raises(SystemExit, match="21"):
+        show(run, Session(Path("prod-1.yml")), False, print_result)
+    return "".join(capsys.readouterr())
+
+
+@pytest.mark.parametrize("cause", [*SuspensionCause, None])
+def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys, cause):
+    screen = screen_after_suspensions(run, capsys, [cause])
+
+    expected = [
+        """kubectl -n shop patch job/pay0 -p '{"spec":{"suspend":false}}'""",
+        "kubectl -n shop delete job/pay0",
+    ]
+    if "it has completed" in screen:
+        expected.reverse()
+    assert [line.strip() for line in screen.splitlines() if "job/pay0" in line] == expected
+    assert screen.index("error:") < screen.index(expected[0])
+    assert screen.endswith(f"next: orchestrator resume -i prod-1.yml {run.plan.run}\n")
+
+
+def test_every_job_that_waits_is_named(run, capsys):
+    screen = screen_after_suspensions(run, capsys, [SuspensionCause.UNKNOWN] * 30)
+    tasks = screen.partition("error:")[2]
+    assert set(re.findall(r"shop/pay(\d+)", tasks)) == set(map(str, range(30)))
 
 
 def test_failed_result_leaves_the_next_command_to_its_error(run):
