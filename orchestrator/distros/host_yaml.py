@@ -20,10 +20,10 @@ _SIZE_LIMIT = SizeLimit(per_value=20, per_character=1, max_size=2 << 20, max_rep
 _LINE_WIDTH = 2 << 20
 
 
-def read_documents(text: str) -> Iterator[Any]:
+def read_documents(text: str, loader: Any = FAST_LOADER) -> Iterator[Any]:
     """Yield the documents of a text. Raises ValueError."""
     try:
-        documents = yaml.load_all(text, FAST_LOADER)
+        documents = yaml.load_all(text, loader)
         for _ in check_documents(text, _SIZE_LIMIT):
             yield next(documents)
     except TooLargeError as error:

@@ -20,7 +20,7 @@ _FIELDS_V1 = 7  # of ManagedFieldsEntry
 
 
 def has_same_spec(older: bytes, newer: bytes) -> bool:
-    """Return whether two stored pods differ only in where they run. Raises ObjectError.
+    """Return whether two decrypted pods differ only in where they run. Raises ObjectError.
 
     The owner and its revision are not enough, because a webhook may have changed either pod.
     """

@@ -3,6 +3,7 @@
 import re
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
+from contextlib import suppress
 from functools import cache, partial
 
 from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
@@ -17,12 +18,26 @@ _DIRECTORIES = {kind: "/".join(reversed(resource.split(".", 1))) for resource, k
 _DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints", "Service": "services/specs"}
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
+Encrypt = Callable[[bytes, bytes, bytes], bytes]
+"""A function of a plaintext, its etcd key, and the value that it replaces. Raises ``MissingKeyError``."""
+Verify = Callable[[str, str, bytes], None]
+"""A function of a kind, a name and a plaintext. Raises ``ObjectError`` if an API server could not decode that."""
+
+
+class MissingKeyError(ObjectError):
+    """An object is encrypted at rest, and cannot be edited."""
+
+
+def _cannot_encrypt(_plaintext: bytes, _etcd_key: bytes, _old_value: bytes) -> bytes:
+    raise MissingKeyError("the object is encrypted at rest")
+
 
 class OutlineStore:
     """Objects by kind and by name, which is `NAMESPACE/NAME` if they have a namespace.
 
     Attributes:
         unreadable: By kind, the names of the objects that were requested, but could not be decoded.
+        damaged: What ``is_intact`` has found wrong, by kind and name.
     """
 
     def __init__(
@@ -31,6 +46,10 @@ class OutlineStore:
         self._read_pair = read_pair
         self.prefix = prefix
         self.decrypt = decrypt
+        self.encrypt: Encrypt = _cannot_encrypt
+        self.verify: Verify | None = None
+        self.damaged: dict[tuple[str, str], str] = {}
+        self._verified: set[tuple[str, str]] = set()
         self.unreadable: dict[str, set[str]] = {}
         self._stored: dict[str, dict[str, bytes | int]] = defaultdict(dict)
 
@@ -41,6 +60,8 @@ class OutlineStore:
     def with_changes(self, values: Mapping[bytes, bytes | None]) -> OutlineStore:
         """Return a store with other values, which are given by etcd's key. None deletes an object."""
         changed = OutlineStore(self.prefix, self.decrypt, self._read_pair)
+        changed.encrypt = self.encrypt
+        changed.verify = self.verify
         for kind, objects in self._stored.items():
             changed._stored[kind] = dict(objects)
         for etcd_key, value in values.items():
@@ -67,11 +88,26 @@ class OutlineStore:
         return read_value(self._read_pair(stored))
 
     def plain_value(self, kind: str, name: str) -> bytes:
-        """Return the decrypted value. Raises ``ObjectError``."""
+        """Return the decrypted value, which must never be written. Without its key, it stays encrypted."""
         value = self.value(kind, name)
-        if value.startswith(ENCRYPTED_PREFIX):
-            return self.decrypt(value, self.etcd_key(kind, name))
+        if value.startswith(ENCRYPTED_PREFIX) and kind != CUSTOM:
+            with suppress(ObjectError):
+                return self.decrypt(value, self.etcd_key(kind, name))
         return value
+
+    def is_intact(self, kind: str, name: str) -> bool:
+        """Decode a readable object whole, unlike its outline. That is slow, so it is only for what gets copied."""
+        if self.verify and (kind, name) not in self._verified:
+            self._verified.add((kind, name))
+            try:
+                self.verify(kind, name, self.plain_value(kind, name))
+            except ObjectError as error:
+                self.damaged[kind, name] = str(error)
+        return (kind, name) not in self.damaged
+
+    def is_locked(self, kind: str, name: str) -> bool:
+        """Return whether an object is encrypted with a key that is not available."""
+        return self.plain_value(kind, name).startswith(ENCRYPTED_PREFIX)
 
     def shares(self, other: OutlineStore, kind: str, name: str) -> bool:
         """Return whether ``with_changes`` left an object unchanged, so that it need not be decoded again."""
@@ -82,12 +118,10 @@ class OutlineStore:
 
     def get(self, kind: str, name: str, view: str | None = None) -> Outline | None:
         """Return an object, or one of its ``VIEWS``, or None if it is missing or unreadable."""
-        value = self.value(kind, name)
+        value = self.plain_value(kind, name)
         if not value:
             return None
         try:
-            if value.startswith(ENCRYPTED_PREFIX) and kind != CUSTOM:
-                value = self.decrypt(value, self.etcd_key(kind, name))
             return read_outline(view or kind, value, checks_text=True)
         except ObjectError:
             self.unreadable.setdefault(kind, set()).add(name)

@@ -119,6 +119,10 @@ class Schema:
         unknown = tuple(UnknownField(path, tuple(values)) for path, values in decoder.unknown.items())
         return DecodedObject({"apiVersion": version, "kind": kind, **decoded}, unknown)
 
+    def struct_of(self, type_name: str) -> str | None:
+        """Return the struct of an `APIVERSION KIND`."""
+        return self._kinds.get(type_name)
+
     def fields(self, name: str) -> Mapping[int, StructField]:
         """Return the fields of a struct by number. The table's lines are parsed on first use."""
         if name not in self._fields:

@@ -1,17 +1,20 @@
-"""Decrypt objects that an API server has encrypted at rest. Keys and plaintext stay in memory.
+"""Decrypt and encrypt objects as an API server does at rest. Keys and plaintext stay in memory.
 
 Source: k8s.io/apiserver, pkg/storage/value/encrypt/{aes,secretbox}, pkg/server/options/encryptionconfig/config.go.
 """
 
+import hmac
 import re
 from base64 import b64decode
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import NamedTuple
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.padding import PKCS7
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
@@ -19,6 +22,9 @@ from nacl.secret import SecretBox
 from orchestrator.adapters.config.text_file import decode_text
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.checks.key_trial import KeyFault
+from orchestrator.core.hosts.encryption import EncryptionRule
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
+from orchestrator.distros.encryption_file import read_entries
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import (
     CBOR_PREFIX,
@@ -27,8 +33,11 @@ from orchestrator.kubernetes.fields import (
     ObjectError,
     encryption_key_name,
 )
+from orchestrator.kubernetes.outline_store import MissingKeyError
 
-_BLOCK_BYTES, _GCM_NONCE_BYTES = 16, 12
+_BLOCK_BYTES = 16
+_GCM_NONCE_BYTES = 12
+_NONCE_PURPOSE = b"orchestrator: nonce of an edited object"
 _QUOTED_CONTENT = re.compile(r"(?:(?<=alias)|(?<=anchor)|(?<=handle)) '.*|(?<=the tag) .*(?= is not)")
 """The parts of a YAML error that can quote more than one character of the file."""
 
@@ -45,6 +54,7 @@ class EncryptionKey:
     name: str
     secret: bytes = field(repr=False)
     resources: tuple[str, ...] = ()
+    fingerprint: str = ""
 
     @property
     def prefix(self) -> bytes:
@@ -53,7 +63,18 @@ class EncryptionKey:
 
     def open(self, value: bytes, etcd_key: bytes) -> bytes:
         """Return the plaintext of a value with this key's prefix, or empty bytes if the cipher rejects it."""
-        return _DECRYPTORS[self.provider](self.secret, value[len(self.prefix) :], etcd_key)
+        return _PROVIDERS[self.provider].decrypt(self.secret, value[len(self.prefix) :], etcd_key)
+
+    def seal(self, plaintext: bytes, etcd_key: bytes) -> bytes:
+        """Return the value to store. `resume` must make the same bytes, so the nonce is derived, as in AES-SIV.
+
+        A nonce repeats only with the same path and plaintext. The ciphertexts then show that, and nothing else.
+        """
+        nonce_key = HKDF(SHA256(), length=32, salt=None, info=_NONCE_PURPOSE).derive(self.secret)
+        message = b"".join(len(part).to_bytes(8) + part for part in (etcd_key, plaintext))
+        provider = _PROVIDERS[self.provider]
+        nonce = hmac.digest(nonce_key, message, "sha256")[: provider.nonce_bytes]
+        return self.prefix + nonce + provider.encrypt(self.secret, nonce, plaintext, etcd_key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,10 +83,12 @@ class EncryptionKeys:
 
     Attributes:
         source: Where the keys come from. Without keys, it is the reason or the remedy. Error messages quote it.
+        rules: The configuration's rules, if the keys come from one file.
     """
 
     keys: tuple[EncryptionKey, ...] = ()
     source: str = "pass the masters' configuration with --encryption-config"
+    rules: tuple[EncryptionRule, ...] = ()
 
     def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
         """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError.
@@ -100,6 +123,18 @@ class EncryptionKeys:
         except ObjectError:
             return value
 
+    def encrypt(self, plaintext: bytes, etcd_key: bytes, old_value: bytes, allowed: Sequence[KeyFingerprint]) -> bytes:
+        """Use the key of ``old_value`` if that is allowed, or else the first allowed key. Raises MissingKeyError.
+
+        During a rotation, the other keys may be about to be removed.
+        """
+        by_identity = {(f"{key.provider} {key.name}", key.fingerprint): key for key in self.keys}
+        usable = list(filter(None, (by_identity.get((each.key, each.fingerprint)) for each in allowed)))
+        if not usable:
+            raise MissingKeyError("no key that every API server has could be read")
+        key = next((key for key in usable if old_value.startswith(key.prefix)), usable[0])
+        return key.seal(plaintext, etcd_key)
+
 
 NO_KEYS = EncryptionKeys()
 
@@ -109,26 +144,33 @@ def parse_keys(text: bytes, source: str) -> EncryptionKeys:
 
     Raises UsageError, whose message never quotes the file's content.
     """
-    document = read_yaml(decode_text(text), as_ansible=True)  # like the API server, accept a duplicate key
-    if document.data is None and document.faults:
-        fault = document.faults[0]
-        raise UsageError(_QUOTED_CONTENT.sub("", fault.format(source)))
-    configuration: Any = document.data
+    decoded = decode_text(text)
+    entries = read_entries(decoded)
+    if entries is None:
+        raise UsageError(_describe_fault(decoded, source))
+    keys = []
+    for entry in entries:
+        for key in entry.keys:
+            if key.provider in _PROVIDERS:
+                secret = _decode_secret(key.secret, source)
+                keys.append(EncryptionKey(key.provider, key.name, secret, entry.resources, key.fingerprint))
+    rules = tuple(entry.rule for entry in entries)
+    return EncryptionKeys(tuple(keys), source if keys else f"{source} has no aescbc, aesgcm or secretbox key", rules)
+
+
+def _decode_secret(secret: str, source: str) -> bytes:
     try:
-        keys = tuple(
-            EncryptionKey(
-                name, str(key["name"]), b64decode(key["secret"]), tuple(map(str, rule.get("resources") or ()))
-            )
-            for rule in configuration["resources"]
-            for provider in rule["providers"]
-            for name in _DECRYPTORS
-            for key in (provider.get(name) or {}).get("keys") or ()
-        )
-    except AttributeError, LookupError, TypeError, ValueError:
-        raise UsageError(
-            f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
-        ) from None
-    return EncryptionKeys(keys, source if keys else f"{source} has no aescbc, aesgcm or secretbox key")
+        return b64decode(secret)
+    except ValueError:
+        raise UsageError(f"{source} has a secret that is not in base64") from None
+
+
+def _describe_fault(text: str, source: str) -> str:
+    """Word a syntax error as for any other file that people write."""
+    document = read_yaml(text, as_ansible=True)  # like the API server, accept a duplicate key
+    if document.data is None and document.faults:
+        return _QUOTED_CONTENT.sub("", document.faults[0].format(source))
+    return f"{source} is not an EncryptionConfiguration: use the API server's --encryption-provider-config file"
 
 
 def find_fault(keys: Iterable[EncryptionKey], value: bytes, etcd_key: bytes) -> KeyFault | None:
@@ -163,11 +205,21 @@ def _decrypt_cbc(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
         return b""
 
 
+def _encrypt_cbc(secret: bytes, nonce: bytes, plaintext: bytes, _etcd_key: bytes) -> bytes:
+    cipher = Cipher(algorithms.AES(secret), modes.CBC(nonce)).encryptor()
+    padding = PKCS7(_BLOCK_BYTES * 8).padder()
+    return cipher.update(padding.update(plaintext) + padding.finalize()) + cipher.finalize()
+
+
 def _decrypt_gcm(secret: bytes, data: bytes, etcd_key: bytes) -> bytes:
     try:
         return AESGCM(secret).decrypt(data[:_GCM_NONCE_BYTES], data[_GCM_NONCE_BYTES:], etcd_key)
     except InvalidTag, ValueError:
         return b""
+
+
+def _encrypt_gcm(secret: bytes, nonce: bytes, plaintext: bytes, etcd_key: bytes) -> bytes:
+    return AESGCM(secret).encrypt(nonce, plaintext, etcd_key)
 
 
 def _decrypt_secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
@@ -177,12 +229,25 @@ def _decrypt_secretbox(secret: bytes, data: bytes, _etcd_key: bytes) -> bytes:
         return b""
 
 
-_DECRYPTORS: dict[str, Callable[[bytes, bytes, bytes], bytes]] = {
-    "aescbc": _decrypt_cbc,
-    "aesgcm": _decrypt_gcm,
-    "secretbox": _decrypt_secretbox,
-}
-"""The decryption function of each provider. It takes the secret, the ciphertext and the value's key in etcd.
+def _encrypt_secretbox(secret: bytes, nonce: bytes, plaintext: bytes, _etcd_key: bytes) -> bytes:
+    return SecretBox(secret).encrypt(plaintext, nonce).ciphertext
 
-Each function returns empty bytes if the secret is wrong, and imports its library only when it is called.
-"""
+
+class _Provider(NamedTuple):
+    """A cipher. It stores the nonce before the ciphertext.
+
+    Attributes:
+        decrypt: Takes the secret, those two, and the value's key in etcd. Returns empty bytes if the secret is wrong.
+        encrypt: Takes the secret, the nonce, the plaintext, and the value's key in etcd.
+    """
+
+    nonce_bytes: int
+    decrypt: Callable[[bytes, bytes, bytes], bytes]
+    encrypt: Callable[[bytes, bytes, bytes, bytes], bytes]
+
+
+_PROVIDERS = {
+    "aescbc": _Provider(_BLOCK_BYTES, _decrypt_cbc, _encrypt_cbc),
+    "aesgcm": _Provider(_GCM_NONCE_BYTES, _decrypt_gcm, _encrypt_gcm),
+    "secretbox": _Provider(SecretBox.NONCE_SIZE, _decrypt_secretbox, _encrypt_secretbox),
+}

@@ -7,6 +7,7 @@ import json
 from functools import cache
 from pathlib import Path
 
+from orchestrator.kubernetes.damage import verify_object
 from orchestrator.kubernetes.schema import Schema
 
 SCHEMA_PATH = Path(__file__).with_name("kubernetes_schema.json")
@@ -16,3 +17,8 @@ SCHEMA_PATH = Path(__file__).with_name("kubernetes_schema.json")
 def read_schema() -> Schema:
     table = json.loads(SCHEMA_PATH.read_bytes())
     return Schema(table["kinds"], table["structs"])
+
+
+def verify_whole(kind: str, name: str, value: bytes) -> None:
+    """Raise ObjectError if the object is damaged."""
+    verify_object(read_schema(), kind, name, value)

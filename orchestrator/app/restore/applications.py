@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from dataclasses import replace
 
+from orchestrator.adapters.objects.kubernetes_schema import verify_whole
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.restore.live_state import is_after_restore, open_restore, read_live, read_successors
@@ -135,6 +136,7 @@ async def _add_live_objects(
             if found.keys:
                 scan.outlines.decrypt = found.decrypt
         live.decrypt = scan.outlines.decrypt
+        live.verify = verify_whole
     unread_count = _count_unread_pods(scan.outlines, evidence.objects, costing)
     forecast_input = replace(forecast_input, evidence=evidence, unread_changed_pods=unread_count)
     forecast_input = with_earlier_restore(forecast_input, costing.cost, open_restore(checked))

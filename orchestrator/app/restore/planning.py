@@ -12,10 +12,12 @@ from orchestrator.app.restore.leaders import forecast_leaders, refuse_endangered
 from orchestrator.app.restore.live_state import has_work_or_data
 from orchestrator.app.restore.relay_links import discover_links_and_pods
 from orchestrator.app.restore.request import PlanRequest
+from orchestrator.app.runs.leaders import has_encrypted_records
 from orchestrator.app.runs.snapshot_copy import SentSnapshot, write_copy
 from orchestrator.app.runs.takeover import take_over_from
 from orchestrator.app.session.checking import restore_method
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.edit_keys import encrypts_workloads, pin_keys, unlock
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.old_workers import compare_with_nodes
@@ -35,11 +37,13 @@ from orchestrator.core.cost.cloud import with_cloud_changes
 from orchestrator.core.cost.comparison import count_objects
 from orchestrator.core.hosts.pods import HostWorkloads, PodListing, host_volume_words
 from orchestrator.core.leaders.protection import fenced_on_nodes
+from orchestrator.core.leaders.table import find_leaders
 from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -91,6 +95,7 @@ class _PlanInputs:
     cost: Cost
     forecast: ApplicationForecast
     findings: Sequence[Finding]
+    keys: dict[str, tuple[KeyFingerprint, ...]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +106,7 @@ class RestoreForecast:
     bump_by: int
     scope: CopyScope
     effects: ApplicationForecast
+    keys: dict[str, tuple[KeyFingerprint, ...]]
 
 
 async def forecast_checked(checked: CheckedRestore, session: Session) -> RestoreForecast:
@@ -108,9 +114,10 @@ async def forecast_checked(checked: CheckedRestore, session: Session) -> Restore
     cluster = await session.cluster()
     request = checked.prepared.request
     began_s = cluster.clock.monotonic()
-    (relay, workloads), costing = await asyncio.gather(
+    (relay, workloads), costing, keys = await asyncio.gather(
         discover_links_and_pods(cluster, checked.masters, checked.scan.contents.volumes),
         _compute_cost(request, checked, session),
+        _allow_encrypted_edits(cluster, checked),
     )
     facts_by_host = checked.preflight.observation.facts_by_host
     method = restore_method(checked.strategy, checked.tool)
@@ -119,7 +126,17 @@ async def forecast_checked(checked: CheckedRestore, session: Session) -> Restore
     scope = copy_scope(request.purpose, protects=request.protects, can_park=parks)
     effects = await forecast_restore(cluster, checked, costing, workloads, scope, began_s)
     effects = await forecast_leaders(cluster, checked, costing, workloads.pods, effects, scope)
-    return RestoreForecast(relay, workloads, costing, bump_by, scope, effects)
+    return RestoreForecast(relay, workloads, costing, bump_by, scope, effects, keys)
+
+
+async def _allow_encrypted_edits(cluster: Cluster, checked: CheckedRestore) -> dict[str, tuple[KeyFingerprint, ...]]:
+    facts_by_host = checked.preflight.observation.facts_by_host
+    hosts = [facts_by_host[host.name] for host in cluster.inventory.hosts_to_stop]
+    pinned = await pin_keys(cluster, hosts, checked.scan.contents)
+    snapshot = checked.scan.outlines
+    if encrypts_workloads(pinned) or (pinned and has_encrypted_records(snapshot, find_leaders(snapshot))):
+        await unlock(cluster, snapshot, pinned)
+    return pinned
 
 
 async def forecast_without_edits(
@@ -154,7 +171,7 @@ async def plan_forecast(
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)
     cost = without_staying_api_servers(cost, cluster.inventory, facts_by_host)
-    inputs = _PlanInputs(sent, bump, forecast.relay, pods, cost, effects, findings)
+    inputs = _PlanInputs(sent, bump, forecast.relay, pods, cost, effects, findings, forecast.keys)
     plan = _plan_restore(cluster, checked, inputs, run)
     if checked.predecessor:
         plan = take_over_from(checked.predecessor, plan, cluster, facts_by_host)
@@ -272,7 +289,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, 
         lost=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,
-        protection=_protection(checked, work.forecast),
+        protection=_protection(checked, work),
         placement=work.forecast.placement,
         parking=work.pods.parking,
         volumes=sent.contents.volumes,
@@ -293,11 +310,13 @@ def _lost_data(checked: CheckedRestore, work: _PlanInputs) -> tuple[str, ...]:
     return (*writes, *describe_tenant_loss(work.sent.contents.tenants))
 
 
-def _protection(checked: CheckedRestore, forecast: ApplicationForecast) -> Protection:
+def _protection(checked: CheckedRestore, work: _PlanInputs) -> Protection:
+    forecast = work.forecast
     return Protection(
         base_sha256=checked.scan.facts.sha256,
         writes=forecast.writes,
         deferred=forecast.deferred,
         gaps=forecast.gaps,
         is_reduced=not checked.prepared.request.protects,
+        keys=work.keys,
     )

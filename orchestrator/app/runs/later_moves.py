@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 
-from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
+from orchestrator.app.runs.later_writes import empty_store, push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.app.session.optional import log_failure
@@ -54,8 +54,7 @@ async def _compare(
     cluster: Cluster, plan: Plan, member: HostFacts, recorded: Collection[bytes], written: Values
 ) -> tuple[OutlineStore, Values]:
     """Return the restored objects that the changes concern, and the changes."""
-    assert plan.cost is not None
-    empty = OutlineStore(plan.cost.prefix.encode())
+    empty = await empty_store(cluster, plan)
     keys = await list_live_directory(cluster, member, empty.etcd_key(ATTACHMENT, ""))
     deleted = set(keys).difference(recorded)
     changes: Values = {**dict.fromkeys(sorted(deleted)), **written}

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
-from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
+from orchestrator.app.runs.later_writes import empty_store, push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.core.applications.later_placement import (
@@ -14,13 +14,13 @@ from orchestrator.core.applications.later_placement import (
     later_nodes,
     later_pods,
     lost_ranges,
+    unkept_objects,
 )
 from orchestrator.core.hosts.replaced_pods import MAX_PODS, newest_record
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.engine.pod_steps import read_stop_records
 from orchestrator.etcd.members import ResponseError
-from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.registry import parse_key
 
 _DONE_FILE = "later-written"
@@ -47,7 +47,7 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
     if nodes is None or csi_nodes is None or names is None:
         raise ResponseError("no master has recorded them")
     pairs = (*nodes.kvs, *csi_nodes.kvs, *(pods.kvs if pods else ()))
-    empty = OutlineStore(plan.cost.prefix.encode())
+    empty = await empty_store(cluster, plan)
     recorded = empty.with_changes({pair.key: pair.value for pair in pairs})
     absent = absent_nodes(plan, {parse_key(empty.prefix, pair.key).name for pair in names.kvs})
     silent = {host.name for host in (*cluster.silent_workers, *cluster.inventory.passed_over)}
@@ -74,6 +74,9 @@ async def keep_later_placement(cluster: Cluster, plan: Plan, attempt: str, late:
             return LaterPlacement(absent, departed, written, "not all could be written before the controllers started")
         mark = "\n".join(["yes", *written]).encode()
         await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _DONE_FILE, mark) for host in remotes))
+        if unkept := unkept_objects(restored, recorded, node_values):
+            doubt = f"{join_names(unkept)} could not be kept: damaged, or the encryption key is missing"
+            return LaterPlacement(absent, departed, written, doubt)
         if lost := lost_ranges(restored, recorded, node_values):
             advice = "reboot it if its pods use the new one"
             return LaterPlacement(absent, departed, written, f"{join_names(lost)} has its old pod CIDR again; {advice}")

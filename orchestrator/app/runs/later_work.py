@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Collection, Mapping
 
-from orchestrator.app.runs.later_writes import push_run_file, restored_member, write_values
+from orchestrator.app.runs.later_writes import empty_store, push_run_file, restored_member, write_values
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.core.applications.jobs import cron_job_of
@@ -50,14 +50,13 @@ async def keep_later_work(cluster: Cluster, plan: Plan, attempt: str, late: Coll
 async def _read_records(cluster: Cluster, plan: Plan, remotes: Mapping[str, Remote]) -> tuple[OutlineStore, set[str]]:
     """Return the objects that have changed, and the names of all Jobs."""
     assert plan.parking is not None
-    assert plan.cost is not None
     names = []
     if plan.parking.volumes_since is not None:
         names.append("volumes")
     if plan.parking.jobs_since is not None:
         names += ["jobs", "cron-jobs", "job-names"]
     files = await asyncio.gather(*(read_stop_records(plan, remotes, cluster.deadline, name) for name in names))
-    empty = OutlineStore(plan.cost.prefix.encode())
+    empty = await empty_store(cluster, plan)
     values: dict[bytes, bytes] = {}
     present_jobs = set()
     for name, record in zip(names, map(newest_record, files), strict=True):
@@ -78,7 +77,7 @@ async def _write(
     recorded: OutlineStore,
     changes: Mapping[tuple[str, str], bytes | None],
 ) -> LaterWork:
-    restored = await _read_restored(cluster, member, recorded, changes)
+    restored = await _read_restored(cluster, member, await empty_store(cluster, plan), recorded, changes)
     volumes = later_volumes(plan, restored, recorded)
     writes: list[ProtectiveWrite] = []
     gaps = list(volumes.gaps)
@@ -95,13 +94,17 @@ async def _write(
     else:
         subjects = [f"{written_kind(one)} {one.name}" for one in jobs.writes if one.kind is not WriteKind.REMOVE_POD]
         gaps.append(f"{join_names(subjects)} may repeat work from after the plan: the controllers had already started")
-    return LaterWork(writes=tuple(writes), gaps=tuple(gaps))
+    lacking = (*volumes.lacking_keys, *jobs.lacking_keys)
+    return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=lacking)
 
 
 async def _read_restored(
-    cluster: Cluster, member: HostFacts, recorded: OutlineStore, changes: Collection[tuple[str, str]]
+    cluster: Cluster,
+    member: HostFacts,
+    empty: OutlineStore,
+    recorded: OutlineStore,
+    changes: Collection[tuple[str, str]],
 ) -> OutlineStore:
-    empty = OutlineStore(recorded.prefix)
     places = [*changes, *((VOLUME, name) for name in recorded.names(VOLUME))]
     restored = empty.with_changes(await read_live_values(cluster, member, [empty.etcd_key(*one) for one in places]))
     cron_jobs = {cron_job_of(name, job) for name, job in restored.items("Job")}

@@ -2,8 +2,10 @@
 
 from hashlib import sha256
 
+from orchestrator.adapters.objects.kubernetes_schema import verify_whole
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.edit_keys import encrypts_workloads, unlock
 from orchestrator.core.applications.later_moves import Values, guarded_transactions
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values
@@ -13,6 +15,16 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.lock_out import with_lock_out
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.outline_store import OutlineStore
+
+
+async def empty_store(cluster: Cluster, plan: Plan) -> OutlineStore:
+    """Return the store from which a run derives those that it reads. It has the keys that the plan has pinned."""
+    assert plan.cost is not None
+    store = OutlineStore(plan.cost.prefix.encode())
+    store.verify = verify_whole
+    if plan.protection and encrypts_workloads(plan.protection.keys):
+        await unlock(cluster, store, plan.protection.keys)
+    return store
 
 
 async def restored_member(cluster: Cluster, host: str) -> HostFacts:

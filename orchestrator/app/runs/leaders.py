@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.edit_keys import unlock
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod
@@ -21,7 +22,6 @@ from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, sugges
 from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, without_keys
 from orchestrator.kubernetes.outline_store import OutlineStore
-lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 
 class StaleRunError(HaltedError):
@@ -57,10 +57,13 @@ async def gather_evidence(
     return LeaderEvidence(live, has_quorum, pods, servers)
 
 
+def has_encrypted_records(store: OutlineStore, leaders: Sequence[Leader]) -> bool:
+    return any(store.value(*place).startswith(ENCRYPTED_PREFIX) for place in record_objects(leaders))
+
+
 async def load_keys_if_needed(cluster: Cluster, store: OutlineStore, leaders: Sequence[Leader]) -> None:
-    is_encrypted = any(store.value(*place).startswith(ENCRYPTED_PREFIX) for place in record_objects(leaders))
-    if is_encrypted and store.decrypt is without_keys:
-        store.decrypt = (await collect_master_keys(cluster)).decrypt
+    if store.decrypt is without_keys and has_encrypted_records(store, leaders):
+        await unlock(cluster, store, {})
 
 
 async def _read_records(

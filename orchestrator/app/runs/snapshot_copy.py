@@ -10,11 +10,12 @@ from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
 from orchestrator.app.runs.live_objects import read_from_disks
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.edit_keys import unlock
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.core.applications.carried import MAX_CARRIED_BYTES, carried_keys, unpack_carried
-from orchestrator.core.applications.writes import new_values
+from orchestrator.core.applications.writes import lacks_key, new_values
 from orchestrator.core.cost.live_keys import is_only_behind, newest_serving_member
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.model.applications import ProtectiveWrite
@@ -31,7 +32,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts, body_bytes
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outline_store import MissingKeyError, OutlineStore
 from orchestrator.ports import HostReadError
 
 
@@ -60,7 +61,8 @@ async def write_copy(
     path, sha256 = await _write(session, amendment)
     file = map_file(path)
     parsed = amendment.parse(file[: body_bytes(len(file))])
-    contents = scan.contents.with_changes(values, amendment.superseded.keys())
+    plaintexts = {key: value and scan.outlines.decrypt(value, key) for key, value in values.items()}
+    contents = scan.contents.with_changes(plaintexts, amendment.superseded.keys())
     described = {"sha256": sha256, "size_bytes": len(file), "hashed": True, "managed_by": scan.facts.managed_by}
     facts = parsed.facts.model_copy(update=contents.cluster_facts | described)
     return SentSnapshot(path, facts, parsed.keys, contents)
@@ -73,6 +75,9 @@ async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
     stale = StaleCopyError(problem, suggest_command("abort", plan.run))
     try:
         amendment = await _repeat_amendment(await session.cluster(), plan, base)
+    except MissingKeyError as error:
+        problem = "the plan edits objects that are encrypted at rest, and their key cannot be read from the masters"
+        raise StaleCopyError(problem, suggest_command("abort", plan.run)) from error
     except (ResponseError, ObjectError) as error:
         raise stale from error
     path, sha256 = await _write(session, amendment)
@@ -87,6 +92,10 @@ async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendme
         return amend(open_snapshot(base, allow_unhashed=True), {}, bump)
     scan = await scan_snapshot(cluster, base, frozenset(plan.overrides))
     live = await _read_carried(cluster, scan, plan)
+    if lacks_key(plan.writes, scan.outlines, live):
+        await unlock(cluster, scan.outlines, plan.protection.keys if plan.protection else {})
+    if live:
+        live.decrypt = scan.outlines.decrypt
     return amend(scan.parsed, new_values(plan.writes, scan.outlines, live), bump)
 
 

@@ -6,6 +6,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.liveness import AGENT_NOTE
@@ -33,6 +34,9 @@ from orchestrator.ports import Connections, FileDistributor, Remote, Reporter
 lazy from orchestrator.adapters.ssh.connection import Timeouts
 lazy from orchestrator.adapters.ssh.pool import ConnectionPool
 
+if TYPE_CHECKING:
+    from orchestrator.adapters.objects.at_rest import EncryptionKeys
+
 _LATE_HOST_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="not queried, because of --late")
 _SKIPPED_OUTPUT = Output(None, failure=Failure.UNREACHABLE, detail="skipped: it is no worker of this cluster")
 
@@ -57,6 +61,7 @@ class Cluster:
             Unlike the connections, this is not shared with a copy, which may exclude other masters.
         started_s: When the command started, as a Unix time.
         archived_keys: The encryption configurations in the archive that this command has opened.
+        master_keys: The masters' encryption keys, once a restore has needed them.
         authorities: The CA bundles that the cluster is known to have or to have had, as PEM.
         present_authorities: The one reading of the masters' CAs, which all doubtful workers share.
         was_unlocked: Whether the latest call of ``observe`` showed all control plane hosts to be free: no run had
@@ -83,6 +88,7 @@ class Cluster:
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
+    master_keys: EncryptionKeys | None = field(default=None, repr=False)
     authorities: set[str] = field(default_factory=set, repr=False)
     present_authorities: asyncio.Task[str | None] | None = None
     deadline: SharedDeadline = field(default_factory=SharedDeadline)

@@ -1,5 +1,6 @@
 """Read all that the checks and the plan need from a snapshot, in one pass."""
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -15,8 +16,11 @@ from orchestrator.core.settings.upgrade import Versions
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
 from orchestrator.kubernetes.contents import Contents, ContentsReader
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.leases import read_lease
 from orchestrator.kubernetes.outline_store import OutlineStore, index_outlines
 from orchestrator.kubernetes.outlines import CONFIGURATION_KINDS, KINDS
+from orchestrator.kubernetes.volumes import read_volume
 lazy from orchestrator.app.session.encryption_keys import collect_master_keys
 
 
@@ -65,11 +69,29 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
     outlines = index_outlines(snapshot.keys, contents.prefix.encode())
     always_read = KINDS.keys() - CONFIGURATION_KINDS.keys()
     if settings_reader.needs_keys or any(use.resource in always_read for use in contents.encryption):
-        outlines.decrypt = (await collect_master_keys(cluster)).decrypt
+        cluster.master_keys = await collect_master_keys(cluster)
+        outlines.decrypt = cluster.master_keys.decrypt
         settings_reader.decrypt_with(outlines.decrypt)
+        contents = _with_decrypted(contents, outlines)
     settings = settings_reader.result(snapshot.facts.cluster_version or "")
     nodes = settings.nodes.values()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
     managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
     facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
     return SnapshotScan(facts, contents, index, snapshot, addresses, settings, outlines)
+
+
+def _with_decrypted(contents: Contents, outlines: OutlineStore) -> Contents:
+    """Add the PVs and the snapshot's time, which the pass has read without keys."""
+    volumes = []
+    for name in sorted(outlines.names("PersistentVolume")):
+        with suppress(ObjectError):
+            volumes.append(read_volume(outlines.plain_value("PersistentVolume", name)))
+    renewals = []
+    for name in outlines.names("Lease"):
+        if name.startswith("kube-node-lease/"):
+            with suppress(ObjectError):
+                renewals.append(read_lease(outlines.plain_value("Lease", name)).renewed_at_utc)
+    newest = max(filter(None, renewals), default=None)
+    renewal_utc = newest.isoformat() if newest else None
+    return contents.model_copy(update={"volumes": tuple(volumes), "newest_renewal_utc": renewal_utc})

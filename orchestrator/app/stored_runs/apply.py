@@ -8,6 +8,7 @@ from orchestrator.app.rebuild.preparation import planned_files
 from orchestrator.app.restore.commands import confirm_restore
 from orchestrator.app.restore.saved_plan import stale_plan_error
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.later_writes import empty_store
 from orchestrator.app.runs.remake import MissingSnapshotError, has_older_edits, remake_snapshot
 from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.runs.takeover import find_predecessor
@@ -40,7 +41,6 @@ from orchestrator.errors import (
 )
 from orchestrator.etcd.members import ResponseError
 from orchestrator.frozen import canonical_json
-from orchestrator.kubernetes.outline_store import OutlineStore
 
 _FACT_NAMES = {
     "member": "the member's name",
@@ -128,7 +128,7 @@ async def _newly_bound_volumes(cluster: Cluster, plan: Plan, facts_by_host: Mapp
     member = newest_serving_member({host.name: facts_by_host[host.name] for host in cluster.inventory.masters})
     if restored is None or not restored.free_volumes or member is None or plan.cost is None:
         return []
-    empty = OutlineStore(plan.cost.prefix.encode())
+    empty = await empty_store(cluster, plan)
     keys = [empty.etcd_key(VOLUME, name) for name in restored.free_volumes]
     try:
         live = empty.with_changes(await read_live_values(cluster, member, keys))

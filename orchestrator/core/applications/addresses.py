@@ -10,7 +10,7 @@ from itertools import chain
 from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
+from orchestrator.core.applications.writes import can_write, patch_write
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -47,8 +47,8 @@ def moved_endpoints(forecast_input: ForecastInput, successors: Mapping[str, str]
 
 def _endpoint_of(live: OutlineStore, name: str, old: Outline, selector: Mapping[str, str]) -> Patch:
     """Leave the zone and the hints to the controller. Until then, kube-proxy ignores the Service's other hints."""
-    pod = read_outline("PodAddresses", live.value("Pod", name))
-    placed = read_outline("PodScheduling", live.value("Pod", name))
+    pod = read_outline("PodAddresses", live.plain_value("Pod", name))
+    placed = read_outline("PodScheduling", live.plain_value("Pod", name))
     is_ipv6 = any(":" in address for address in old.addresses)
     addresses = [entry.ip for entry in pod.status.podIPs if (":" in entry.ip) == is_ipv6]
     # A label such as a database's role may have changed.
@@ -86,7 +86,7 @@ class AddressForecast:
             return ()
         writes = (*self._pod_writes(parked), *self._endpoint_writes())
         snapshot = self._forecast_input.snapshot
-        return tuple(write for write in writes if not edits_encrypted_value([write], snapshot, None))
+        return tuple(write for write in writes if can_write([write], snapshot, None))
 
     def unallocated(self) -> dict[Workload, Harm]:
         """Describe the workloads with addresses that the restored records of their network plugin lack."""

@@ -17,13 +17,12 @@ from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.volumes import VOLUME, is_shared_volume, pvc_name
-from orchestrator.core.applications.writes import edits_encrypted_value, new_values
+from orchestrator.core.applications.writes import lacks_key, new_values
 from orchestrator.core.model.applications import Effect, EffectKind, MovedDisk, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.attachments import ATTACHMENT, NODE_ID, CsiDisk, new_attachment
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating
 from orchestrator.kubernetes.parked_pods import has_identity
 
@@ -33,6 +32,7 @@ class AttachmentForecast:
 
     Attributes:
         silent_nodes: The Nodes that have a VolumeAttachment in the copy, and whose hosts were not queried.
+        lacking_keys: See `Applications.lacking_keys`.
     """
 
     def __init__(self, forecast_input: ForecastInput, other_writes: Sequence[ProtectiveWrite] = ()) -> None:
@@ -44,6 +44,7 @@ class AttachmentForecast:
         self.moved: list[MovedDisk] = []
         self.effects: list[Effect] = []
         self.silent_nodes: set[str] = set()
+        self.lacking_keys: list[str] = []
         stores = list(filter(None, (forecast_input.snapshot, forecast_input.live)))
         self._attaches = cache(partial(attaches_by_record, stores=stores))
 
@@ -111,7 +112,10 @@ class AttachmentForecast:
         for node in recordable:
             writes += self._renewal(disk, volume, node)
         has_source = bool(volume) or not newer  # a pod's inline volume has no PV that a record could name
-        is_corrected = self._input.scope.corrections and has_source and not self._is_encrypted(writes)
+        is_corrected = self._input.scope.corrections and has_source
+        if is_corrected and self._lacks_key(writes):
+            is_corrected = False
+            self.lacking_keys.append(f"the attachment of PV {volume or disk.handle}")
         recorded = stale
         if is_corrected:
             self.writes += writes
@@ -184,15 +188,14 @@ class AttachmentForecast:
                 return as_mapping(attachment.metadata.annotations).get(NODE_ID, "")
         return ""
 
-    def _is_encrypted(self, writes: Sequence[ProtectiveWrite]) -> bool:
-        return self._are_attachments_encrypted or edits_encrypted_value(writes, self._copy, None)
+    def _lacks_key(self, writes: Sequence[ProtectiveWrite]) -> bool:
+        return bool(writes) and (self._has_locked_attachments or lacks_key(writes, self._copy, None))
 
     @cached_property
-    def _are_attachments_encrypted(self) -> bool:
-        """If so, the API server may be unable to read a new one in plaintext."""
+    def _has_locked_attachments(self) -> bool:
+        """If so, the records are unknown, and the API server may be unable to read a new one in plaintext."""
         stores = filter(None, (self._input.snapshot, self._input.live))
-        values = (store.value(ATTACHMENT, name) for store in stores for name in store.names(ATTACHMENT))
-        return any(value.startswith(ENCRYPTED_PREFIX) for value in values)
+        return any(store.is_locked(ATTACHMENT, name) for store in stores for name in store.names(ATTACHMENT))
 
     def _find_volume(self, disk: CsiDisk, locator: DiskLocator) -> str | None:
         """Return the disk's PV in the copy. A PV may have been recreated with another disk, or under another name."""

@@ -1,6 +1,6 @@
 """The live objects that a copy of the snapshot takes over. They keep changing, and a plan does not store objects.
 
-So the masters keep them beside the plan. None is encrypted at rest, so their disks hold them already.
+So the masters keep them beside the plan. Each is as etcd has stored it, so their disks hold them already.
 """
 
 import zlib

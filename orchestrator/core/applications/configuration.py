@@ -95,7 +95,7 @@ def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Wor
 
 
 def used_sources(store: OutlineStore, pod: str) -> set[DataSource]:
-    spec = read_outline("PodUses", store.value("Pod", pod)).spec
+    spec = read_outline("PodUses", store.plain_value("Pod", pod)).spec
     return {source for source, _ in _uses(Workload("Pod", pod), spec) if not source.name.endswith(_ROOT_CERTIFICATE)}
 
 

@@ -82,7 +82,7 @@ def _parked_before(forecast_input: ForecastInput) -> Iterator[ParkedPod]:
         return
     scheduler = SCHEDULER.encode()
     for name in live.names("Pod"):
-        if scheduler not in live.value("Pod", name):  # decoding every pod would take seconds
+        if scheduler not in live.plain_value("Pod", name):  # decoding every pod would take seconds
             continue
         pod = live.get("Pod", name)
         if pod and is_parked(pod):

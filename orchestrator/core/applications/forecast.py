@@ -10,6 +10,7 @@ from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
+from orchestrator.core.applications.gaps import describe_gaps, lacking_keys
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import (
     UNSEEN_WORKERS,
@@ -34,7 +35,7 @@ from orchestrator.core.applications.workloads import (
     ready_workloads,
     workload_harms,
 )
-from orchestrator.core.applications.writes import WRITTEN_KINDS, edits_encrypted_value, new_values
+from orchestrator.core.applications.writes import WRITTEN_KINDS, can_write, new_values
 from orchestrator.core.model.applications import (
     Applications,
     ChangedService,
@@ -111,7 +112,11 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
     restored = _record(alone, writes, writers)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
     applications = Applications(
-        effects=tuple(effects), unknown=tuple(failures.lines), may_lack_workers=True, restored=restored
+        effects=tuple(effects),
+        unknown=tuple(failures.lines),
+        may_lack_workers=True,
+        restored=restored,
+        lacking_keys=tuple(_lacking_keys(alone, harms)),
     )
     return ApplicationForecast(
         applications,
@@ -183,6 +188,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         moved_disks=tuple(disks.moved),
         unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
         restored=restored,
+        lacking_keys=(*_lacking_keys(forecast_input, harms), *disks.lacking_keys),
     )
     known_by_node = _restored_pods(forecast_input, groups, writes)
     return ApplicationForecast(
@@ -256,7 +262,7 @@ def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: Secre
 def _with_valid_writes(forecast_input: ForecastInput, harm: Harm) -> Harm:
     """Try the writes now, because a later error would cost the whole copy."""
     with forecast_input.failures.examining(describe_subject(harm.subject)):
-        if not _is_encrypted(forecast_input, harm):
+        if _can_write(forecast_input, harm):
             new_values(harm.writes, forecast_input.snapshot, forecast_input.live)
         return harm
     fallback = () if harm.fallback == harm.writes else harm.fallback
@@ -275,7 +281,7 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
     the scope allows it   the harm's writes         written        the effect is listed
     yes                   prevent it                all            no
     yes                   only reduce it            all            yes
-    yes                   edit an encrypted value   its fallback   yes
+    yes                   cannot be made            its fallback   yes
     no                    any                       none           yes
     """
     effects: list[Effect] = []
@@ -283,9 +289,9 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
     for harm in harms:
         own_writes = harm.writes
         is_preventable = bool(own_writes) and not harm.remains
-        if _is_encrypted(forecast_input, harm):
+        if not _can_write(forecast_input, harm):
             is_preventable = False
-            own_writes = () if edits_encrypted_value(harm.fallback, forecast_input.snapshot, None) else harm.fallback
+            own_writes = harm.fallback if can_write(harm.fallback, forecast_input.snapshot, None) else ()
         if _is_allowed(forecast_input, harm):
             writes += own_writes
             if is_preventable:
@@ -294,6 +300,10 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
             Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods, is_preventable=is_preventable)
         )
     return effects, list(dict.fromkeys(writes))
+
+
+def _lacking_keys(forecast_input: ForecastInput, harms: Sequence[Harm]) -> list[str]:
+    return lacking_keys(forecast_input, [harm for harm in harms if _is_allowed(forecast_input, harm)])
 
 
 def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[ReadyWorkload]:
@@ -315,8 +325,8 @@ def _ready_live_workloads(forecast_input: ForecastInput, in_snapshot: Readiness)
     return tuple(ready_workloads(live, forecast_input.failures, unchanged).values())
 
 
-def _is_encrypted(forecast_input: ForecastInput, harm: Harm) -> bool:
-    return edits_encrypted_value(harm.writes, forecast_input.snapshot, forecast_input.live)
+def _can_write(forecast_input: ForecastInput, harm: Harm) -> bool:
+    return can_write(harm.writes, forecast_input.snapshot, forecast_input.live)
 
 
 def _restored_pods(
@@ -373,8 +383,7 @@ def _describe_unreadable(forecast_input: ForecastInput) -> str | None:
 
 def _gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]:
     """Yield what is known, but cannot be edited. What could not be read is among the unknowns."""
-    if encrypted := [describe_subject(harm.subject) for harm in harms if _is_encrypted(forecast_input, harm)]:
-        yield f"objects that are encrypted at rest: {join_names(list(dict.fromkeys(encrypted)))}"
+    yield from describe_gaps(forecast_input, harms)
     if forecast_input.stopped_s is None and not forecast_input.scope.late_writes:
         yield "changes made after this plan, such as a CronJob's run or a new PV"
 

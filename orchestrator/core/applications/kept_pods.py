@@ -15,6 +15,8 @@ from orchestrator.core.applications.pod_ranges import has_any, pod_cidrs
 from orchestrator.core.applications.scope import NewerObjects
 from orchestrator.core.applications.successors import match_successors
 from orchestrator.core.applications.volumes import CLAIM, VOLUME, volumes_by_pvc
+from orchestrator.core.applications.writes import can_write
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.attachments import LONGHORN
 from orchestrator.kubernetes.fields import ObjectError
@@ -69,6 +71,10 @@ def pods_to_keep(forecast_input: ForecastInput) -> dict[str, str | None]:
     return without_crowding(forecast_input, live, kept) if kept else {}
 
 
+def carry_pod(name: str) -> ProtectiveWrite:
+    return ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True)
+
+
 def _reverted_marks(snapshot: OutlineStore, live: OutlineStore, node: str) -> tuple[list[Outline], set[str]] | None:
     """Return the taints that the Node regains, and the labels that differ."""
     stored = snapshot.get("Node", node, "NodeMarks")
@@ -108,10 +114,12 @@ class _Chooser:
                     self._running[f"{pod.namespace}/{pod.name}"].add((pod.uid, node))
 
     def may_stay(self, name: str, pod: Outline) -> bool:
-        return self._is_serving(name, pod) and self._uses_nothing_reverted(name)
+        if not (self._is_serving(name, pod) and self._uses_nothing_reverted(name)):
+            return False
+        return can_write([carry_pod(name)], self._snapshot, self._live)
 
     def is_like(self, name: str, predecessor: str) -> bool:
-        return has_same_spec(self._snapshot.value("Pod", predecessor), self._live.value("Pod", name))
+        return has_same_spec(self._snapshot.plain_value("Pod", predecessor), self._live.plain_value("Pod", name))
 
     def _is_serving(self, name: str, pod: Outline) -> bool:
         """Return whether the live pod is Ready on a Node that stays, and no host shows otherwise."""
@@ -135,7 +143,8 @@ class _Chooser:
             pod = self._live.get("Pod", name, "PodScheduling")
             if pod is None or not tolerates(pod, taint):
                 return False
-        return not any(label.encode() in self._live.value("Pod", name) for label in labels)
+        value = self._live.plain_value("Pod", name)
+        return not any(label.encode() in value for label in labels)
 
     def _loses_its_range(self, node: str, name: str) -> bool:
         lost = self._lost_ranges(node)
@@ -167,11 +176,11 @@ class _Chooser:
         return disk is None or disk.driver != LONGHORN  # its own objects record the Node
 
     def _is_unchanged(self, kind: str, name: str) -> bool:
-        live = self._live.value(kind, name)
-        stored = self._snapshot.value(kind, name)
+        live = self._live.plain_value(kind, name)
+        stored = self._snapshot.plain_value(kind, name)
         if live == stored:
             return True
         try:
             return _without_traces_of_move(kind, live) == _without_traces_of_move(kind, stored)
-        except ObjectError:  # it is encrypted, or missing
+        except ObjectError:  # it or its key is missing
             return False

@@ -41,7 +41,17 @@ def forecast_later_moves(
     forecast.examine(PodGroups(forecast_input), failures)
     if restored.unreadable or live.unreadable:
         failures.lines.append("the objects are encrypted, so a pod may have mounted the wrong disk")
-    return Applications(moved_disks=tuple(forecast.moved), unknown=tuple(failures.lines)), forecast.writes
+    lacking = [*forecast.lacking_keys, *_locked_attachments(restored, live)]
+    outcome = Applications(
+        moved_disks=tuple(forecast.moved), unknown=tuple(failures.lines), lacking_keys=tuple(lacking)
+    )
+    return outcome, forecast.writes
+
+
+def _locked_attachments(restored: OutlineStore, live: OutlineStore) -> Iterator[str]:
+    for name in sorted(set(live.names(ATTACHMENT)) ^ set(restored.names(ATTACHMENT))):
+        if live.is_locked(ATTACHMENT, name) or restored.is_locked(ATTACHMENT, name):
+            yield f"VolumeAttachment {name}"
 
 
 def guarded_transactions(store: OutlineStore, values: Values, revision: int | None) -> Iterator[str]:

@@ -1,15 +1,18 @@
 """Nodes that join and pods that move after the plan. The run writes them to etcd before the controllers start."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.kept_pods import carry_pod
 from orchestrator.core.applications.later_moves import Values
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.placement import with_placement
 from orchestrator.core.applications.pod_ranges import pod_cidrs
 from orchestrator.core.applications.scope import CORRECTIONS
+from orchestrator.core.applications.writes import as_stored, can_write, new_values
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import format_utc
@@ -81,12 +84,31 @@ def later_nodes(
             forecast_input, evidence=replace(evidence, may_be_restored=True), snapshot_s=snapshot_s
         )
     placed = with_placement(forecast_input).snapshot
-    values = {("Node", name): placed.value("Node", name) for name in placed.names("Node")}
+    recorded.damaged |= live.damaged
+    values: dict[bytes, bytes | None] = {}
+    for name in placed.names("Node"):
+        if placed.plain_value("Node", name) != restored.plain_value("Node", name):
+            values[placed.etcd_key("Node", name)] = placed.value("Node", name)
     for name, csi_node in recorded.items("CSINode"):
         node = placed.get("Node", name)
+        # One of another owner would be deleted.
         if node and all(owner.uid == node.metadata.uid for owner in csi_node.metadata.ownerReferences):
-            values["CSINode", name] = recorded.value("CSINode", name)  # one of another owner would be deleted
-    return _changed(restored, values)
+            write = ProtectiveWrite(kind=WriteKind.CARRY_CSI_NODE, name=name, is_from_live=True)
+            is_changed = recorded.plain_value("CSINode", name) != restored.plain_value("CSINode", name)
+            if is_changed and can_write([write], restored, recorded):
+                values |= new_values([write], restored, recorded)
+    return values
+
+
+def unkept_objects(restored: OutlineStore, recorded: OutlineStore, written: Values) -> list[str]:
+    """Return the Nodes and pods that are left out, because they are damaged or a key is missing."""
+    places = set(recorded.damaged)
+    for name in recorded.names("Node"):
+        write = ProtectiveWrite(kind=WriteKind.CARRY_NODE, name=name, is_from_live=True)
+        is_missing = name not in restored.names("Node") and restored.etcd_key("Node", name) not in written
+        if is_missing and not can_write([write], restored, recorded):
+            places.add(("Node", name))
+    return [f"{kind} {name}" for kind, name in sorted(places)]
 
 
 def lost_ranges(restored: OutlineStore, recorded: OutlineStore, written: Values) -> list[str]:
@@ -98,19 +120,19 @@ def lost_ranges(restored: OutlineStore, recorded: OutlineStore, written: Values)
 
 def later_pods(plan: Plan, restored: OutlineStore, recorded: OutlineStore, now_s: float) -> Values:
     kept = set((plan.placement or Placement()).kept_pods)
-    values = {}
+    values: dict[bytes, bytes | None] = {}
     for name in _successors(plan, recorded):
         # Without its namespace, kubelet could never report its end. It terminates a pod that etcd lacks, too.
         if name.partition("/")[0] not in restored.names("Namespace"):
             continue
+        if not can_write([carry_pod(name)], restored, recorded):
+            continue
         with suppress(ObjectError):
-            older = restored.value("Pod", name)
-            values["Pod", name] = _successor(older, recorded.value("Pod", name), now_s, was_kept=name in kept)
-    return _changed(restored, values)
-
-
-def _changed(restored: OutlineStore, values: Mapping[tuple[str, str], bytes]) -> Values:
-    return {restored.etcd_key(*place): value for place, value in values.items() if value != restored.value(*place)}
+            older = restored.plain_value("Pod", name)
+            pod = _successor(older, recorded.plain_value("Pod", name), now_s, was_kept=name in kept)
+            if pod != older:
+                values[restored.etcd_key("Pod", name)] = as_stored(pod, "Pod", name, restored, recorded)
+    return values
 
 
 def _successor(older: bytes, newer: bytes, now_s: float, *, was_kept: bool) -> bytes:

@@ -9,12 +9,13 @@ from collections.abc import Collection, Iterator, Mapping
 from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.gaps import describe_damaged, lacking_keys
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
-from orchestrator.core.applications.writes import edits_encrypted_value
+from orchestrator.core.applications.writes import can_write, lacks_key
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
 from orchestrator.core.model.parking import Parking
@@ -27,10 +28,14 @@ from orchestrator.kubernetes.outlines import Outline
 
 
 class LaterWork(Frozen):
-    """The writes that the run has made, and what it could not protect, in sentences."""
+    """The writes that the run has made, and what it could not protect, in sentences.
+
+    ``lacking_keys`` is as in `Applications`.
+    """
 
     writes: tuple[ProtectiveWrite, ...] = ()
     gaps: tuple[str, ...] = ()
+    lacking_keys: tuple[str, ...] = ()
 
 
 def with_later_work(
@@ -87,11 +92,14 @@ def later_jobs(
     writes: list[ProtectiveWrite] = []
     gaps = []
     for harm in harms:
-        if harm.writes and not edits_encrypted_value(harm.writes, restored, None):
+        if harm.writes and can_write(harm.writes, restored, None):
             writes += harm.writes
         elif harm.kind is EffectKind.RUNS_AGAIN and harm.subject not in planned:
             gaps.append(f"{harm.subject} (changed after the plan): {harm.what}")
-    return LaterWork(writes=tuple(dict.fromkeys(writes)), gaps=tuple(gaps))
+    locked = [f"Job {name}" for kind, name in changes if kind == "Job" and restored.is_locked(kind, name)]
+    gaps += [f"{subject} (changed after the plan) may run again: its encryption key is missing" for subject in locked]
+    lacking = (*lacking_keys(forecast_input, harms), *locked)
+    return LaterWork(writes=tuple(dict.fromkeys(writes)), gaps=tuple(gaps), lacking_keys=lacking)
 
 
 def _presumed_live_objects(
@@ -121,6 +129,7 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
     """Keep the PVs that the restored data lacks. Any other one is only reported: a controller could bind it first."""
     writes = []
     gaps = []
+    lacking = [f"PV {name}" for name in recorded.names(VOLUME) if recorded.is_locked(VOLUME, name)]
     for name, volume in recorded.items(VOLUME):
         pvc = pvc_name(volume)
         if name in restored.names(VOLUME):
@@ -129,12 +138,14 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
                 gaps.append(f"PV {name} was bound to PVC {pvc} after the plan, and is now available with its data")
         elif volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(plan):
             write = keep_volume(name, volume, is_released=volume.status.phase in ("Released", "Failed"))
-            if write and edits_encrypted_value([write], restored, recorded):
-                gaps.append(f"PV {name} of PVC {pvc} was not kept, because it is encrypted at rest")
-            elif write:
+            if write and lacks_key([write], restored, recorded):
+                gaps.append(f"PV {name} of PVC {pvc} was not kept, because its encryption key is missing")
+                lacking.append(f"PV {name}")
+            elif write and can_write([write], restored, recorded):
                 writes.append(write)
     gaps += _unreadable_volumes(recorded)
-    return LaterWork(writes=tuple(writes), gaps=tuple(gaps))
+    gaps += describe_damaged(recorded)
+    return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=tuple(lacking))
 
 
 def _oldest_newer_volume_s(plan: Plan) -> float:

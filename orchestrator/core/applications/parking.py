@@ -23,11 +23,12 @@ from orchestrator.core.applications.earlier_restore import recreated_deployments
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.volumes import is_shared_volume, volumes_by_pvc
+from orchestrator.core.applications.writes import can_write
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
-from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.text import join_names
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
+from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating
 from orchestrator.kubernetes.parked_pods import (
@@ -436,7 +437,7 @@ class _Chooser:
     def _can_park(self, name: str, pod: Outline, workload: Workload) -> bool:
         if not self._forecast_input.scope.parked_pods:
             return False
-        if self._snapshot.value("Pod", name).startswith(ENCRYPTED_PREFIX):  # its plaintext must not reach the masters
+        if not can_write([ProtectiveWrite(kind=WriteKind.PARK_POD, name=name)], self._snapshot, None):
             return False
         # The pod GC deletes an unbound pod that is terminating, and a DaemonSet's controller may replace one.
         if is_terminating(pod) or workload.kind == "DaemonSet":
@@ -489,7 +490,7 @@ class _Chooser:
         for name in sorted(volumes):
             names.append(name)
             with suppress(ObjectError):
-                handle = read_volume(self._snapshot.value("PersistentVolume", name)).handle
+                handle = read_volume(self._snapshot.plain_value("PersistentVolume", name)).handle
                 names.append(hashlib.sha256(handle.encode()).hexdigest())
         return tuple(names)
 

@@ -11,17 +11,16 @@ from itertools import chain
 
 from orchestrator.core.applications.addresses import moved_endpoints
 from orchestrator.core.applications.forecast_input import ForecastInput
-from orchestrator.core.applications.kept_pods import pods_to_keep, why_no_pods
+from orchestrator.core.applications.kept_pods import carry_pod, pods_to_keep, why_no_pods
 from orchestrator.core.applications.parking import ParkingChoice
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import pod_cidrs, uses_live_range
 from orchestrator.core.applications.scope import NewerObjects
 from orchestrator.core.applications.successors import heirs_of_endpoints
 from orchestrator.core.applications.webhooks import irreplaceable_backends
-from orchestrator.core.applications.writes import edits_encrypted_value, new_values, patch_write
+from orchestrator.core.applications.writes import can_write, new_values, patch_write
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.placement import Placement
-from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating, true_conditions
 
@@ -43,7 +42,7 @@ def with_placement(forecast_input: ForecastInput) -> ForecastInput:
     may_defer = forecast_input.defers_newer_objects and len(to_read) <= _MAX_DEFERRED_NODES
     deferred = []
     if may_defer:
-        deferred = [name for name in staying if not _is_encrypted(forecast_input, name)]
+        deferred = [name for name in staying if _can_carry(forecast_input, name)]
     placement = Placement(
         is_after_restore=forecast_input.evidence.may_be_restored,
         left_nodes=tuple(filter(forecast_input.has_left, deleted)),
@@ -65,7 +64,7 @@ def _with_moved_pods(forecast_input: ForecastInput) -> ForecastInput:
         placement = placement_of(forecast_input).model_copy(update={"why_no_pods": reason})
         return replace(forecast_input, placement=placement)
     kept = pods_to_keep(forecast_input)
-    writes = [ProtectiveWrite(kind=WriteKind.CARRY_POD, name=name, is_from_live=True) for name in kept]
+    writes = [carry_pod(name) for name in kept]
     writes += [ProtectiveWrite(kind=WriteKind.YIELD_POD, name=old) for old in kept.values() if old and old not in kept]
     successors = heirs_of_endpoints(forecast_input, kept)
     return _with_writes(forecast_input, chain(writes, moved_endpoints(forecast_input, successors)))
@@ -87,7 +86,7 @@ def _with_writes(forecast_input: ForecastInput, writes: Iterator[ProtectiveWrite
     values: dict[bytes, bytes | None] = {}
     for write in writes:
         with forecast_input.failures.examining(write.name):
-            if not edits_encrypted_value([write], snapshot, forecast_input.live):
+            if can_write([write], snapshot, forecast_input.live):
                 values |= new_values([write], snapshot, forecast_input.live, values)
                 made.append(write)
     if not made:
@@ -135,9 +134,9 @@ def _boot_id(store: OutlineStore | None, name: str) -> str:
     return str(node.status.nodeInfo.bootID) if node else ""
 
 
-def _is_encrypted(forecast_input: ForecastInput, node: str) -> bool:
-    stores = filter(None, (forecast_input.snapshot, forecast_input.live))
-    return any(store.value("Node", node).startswith(ENCRYPTED_PREFIX) for store in stores)
+def _can_carry(forecast_input: ForecastInput, node: str) -> bool:
+    write = ProtectiveWrite(kind=WriteKind.CARRY_NODE, name=node, is_from_live=True)
+    return can_write([write], forecast_input.snapshot, forecast_input.live)
 
 
 def _has_joined(forecast_input: ForecastInput, name: str) -> bool:
@@ -170,7 +169,7 @@ def _node_writes(forecast_input: ForecastInput, names: Collection[str], kind: Wr
     others = set(snapshot.names("Node")).difference(names)
     owners = {cidr: name for name in sorted(others) for cidr in pod_cidrs(snapshot, name)}
     for name in names:
-        if _is_encrypted(forecast_input, name):
+        if not _can_carry(forecast_input, name):  # nor its CSINode
             continue
         owner = min((owners[cidr] for cidr in pod_cidrs(live, name) if cidr in owners), default="")
         yield ProtectiveWrite(kind=kind, name=name, argument=owner, is_from_live=True)

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.applications.writes import edits_encrypted_value, patch_write
+from orchestrator.core.applications.writes import can_write, patch_write
 from orchestrator.core.model.applications import (
     Applications,
     ChangedService,
@@ -104,7 +104,7 @@ class ServiceForecast:
         for name, patch in patches.items():
             with self._forecast_input.failures.examining(f"EndpointSlice {name}"):
                 write = patch_write(WriteKind.MARK_UNREADY, "EndpointSlice", name, {"endpoints": patch})
-                if not edits_encrypted_value([write], snapshot, None):
+                if can_write([write], snapshot, None):
                     yield write
 
     def _mark_pod(self, name: str) -> ProtectiveWrite | None:
@@ -120,7 +120,7 @@ class ServiceForecast:
         # With `False`, the workers' restart would take it for a pod that was unready before, and not wait for it.
         patch = {"status": {"conditions": {str(types.index("Ready")): {"status": "Unknown"}}}}
         write = patch_write(WriteKind.MARK_UNREADY, "Pod", name, patch)
-        return None if edits_encrypted_value([write], snapshot, None) else write
+        return write if can_write([write], snapshot, None) else None
 
 
 def services_after_rollback(

@@ -138,7 +138,7 @@ def _on_newer_nodes(forecast_input: ForecastInput, live: OutlineStore, pods: _No
         return
     for name in names:
         with suppress(ObjectError):
-            values = (snapshot.value("Pod", sibling), live.value("Pod", name))
+            values = (snapshot.plain_value("Pod", sibling), live.plain_value("Pod", name))
             if has_same_spec(*map(without_affinity, values)):
                 yield name
 

@@ -64,7 +64,7 @@ def newer_volumes(forecast_input: ForecastInput) -> Iterator[Volume]:
         return
     for name in forecast_input.created(VOLUME):
         with forecast_input.failures.examining(f"PV {name}"), suppress(ObjectError):
-            yield read_volume(forecast_input.live.value(VOLUME, name))
+            yield read_volume(forecast_input.live.plain_value(VOLUME, name))
 
 
 def _stored_volume_harms(
@@ -129,7 +129,7 @@ def _retain(name: str, volume: Outline) -> tuple[ProtectiveWrite, ...]:
 
 def _describe_disk(store: OutlineStore, name: str) -> str:
     try:
-        volume = read_volume(store.value(VOLUME, name))
+        volume = read_volume(store.plain_value(VOLUME, name))
     except ObjectError:
         return "its disk"
     return f"its disk ({volume.driver} {volume.handle})"

@@ -2,12 +2,14 @@
 
 import json
 from collections import ChainMap
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from itertools import islice
 
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
-from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outline_store import MissingKeyError, OutlineStore
 from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, as_mapping, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import parked_pod
 
@@ -52,16 +54,23 @@ def written_kind(write: ProtectiveWrite) -> str:
     return WRITTEN_KINDS[write.kind]
 
 
-def edits_encrypted_value(writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None) -> bool:
-    """Such writes are never made, because the plaintext must not reach the masters' disks."""
-    edits = [write for write in writes if write.kind not in REMOVALS]
-    return any(old_value(edit, snapshot, live).startswith(ENCRYPTED_PREFIX) for edit in edits)
+def can_write(writes: Sequence[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None) -> bool:
+    """Return False if a key is missing, or if a live object that the writes carry over is damaged."""
+    if lacks_key(writes, snapshot, live):
+        return False
+    carried = [write for write in writes if write.is_from_live]
+    return live is None or all(live.is_intact(written_kind(write), write.name) for write in carried)
 
 
-def old_value(write: ProtectiveWrite, snapshot: OutlineStore, live: OutlineStore | None) -> bytes:
-    source = live if write.is_from_live else snapshot
-    assert source is not None
-    return source.value(written_kind(write), write.name)
+def lacks_key(writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: OutlineStore | None) -> bool:
+    try:
+        for write in writes:
+            if write.kind not in REMOVALS:
+                _old_plaintext(write, snapshot, live)
+                as_stored(b"", written_kind(write), write.name, snapshot, live if write.is_from_live else None)
+    except MissingKeyError:
+        return True
+    return False
 
 
 def new_values(
@@ -70,22 +79,58 @@ def new_values(
     live: OutlineStore | None,
     earlier: dict[bytes, bytes | None] | None = None,
 ) -> dict[bytes, bytes | None]:
-    """Return the values by etcd's key, with None for a deletion. Raises ObjectError if an object is gone.
+    """Return the values to store by etcd's key, with None for a deletion. Raises ObjectError if an object is gone.
 
     Several writes to one object are applied in order, after the writes that have made the ``earlier`` values.
     """
     values: dict[bytes, bytes | None] = {}
     edited = ChainMap(values, earlier or {})
     for write in writes:
-        key = snapshot.etcd_key(written_kind(write), write.name)
-        value = edited[key] if key in edited and not write.is_from_live else old_value(write, snapshot, live)
-        if value is None or write.kind in REMOVALS:
+        kind = written_kind(write)
+        key = snapshot.etcd_key(kind, write.name)
+        is_edited = key in edited and not write.is_from_live
+        if write.kind in REMOVALS or (is_edited and edited[key] is None):
             values[key] = None
-        elif write.kind is WriteKind.CARRY_NODE:
-            values[key] = _carried_node(write, value, snapshot.value("Node", write.name))
+        elif is_edited:
+            values[key] = _edit_again(write, key, edited[key] or b"", snapshot)
         else:
-            values[key] = _edit(write, value)
+            plaintext = _edit(write, _old_plaintext(write, snapshot, live), snapshot)
+            values[key] = as_stored(plaintext, kind, write.name, snapshot, live if write.is_from_live else None)
     return values
+
+
+def as_stored(plaintext: bytes, kind: str, name: str, snapshot: OutlineStore, source: OutlineStore | None) -> bytes:
+    """Encrypt an edited object if it was encrypted, in the snapshot or in its live ``source``. Raises MissingKeyError.
+
+    Every edit passes through here, so no plaintext of an encrypted object reaches a host.
+    """
+    key = snapshot.etcd_key(kind, name)
+    versions = [store.value(kind, name) for store in (source, snapshot) if store]
+    if not any(versions):  # a new object is stored like the others of its kind
+        versions = [snapshot.value(kind, other) for other in islice(snapshot.names(kind), 1)]
+    for version in versions:
+        if version.startswith(ENCRYPTED_PREFIX):
+            return snapshot.encrypt(plaintext, key, version)
+    if not versions:  # an API server that encrypts this kind may be unable to read it in plaintext
+        with suppress(MissingKeyError):
+            return snapshot.encrypt(plaintext, key, b"")
+    return plaintext
+
+
+def _old_plaintext(write: ProtectiveWrite, snapshot: OutlineStore, live: OutlineStore | None) -> bytes:
+    source = live if write.is_from_live else snapshot
+    assert source is not None
+    plaintext = source.plain_value(written_kind(write), write.name)
+    merges_locked_node = write.kind is WriteKind.CARRY_NODE and snapshot.is_locked("Node", write.name)
+    if plaintext.startswith(ENCRYPTED_PREFIX) or merges_locked_node:
+        raise MissingKeyError("no available key decrypts the object")
+    return plaintext
+
+
+def _edit_again(write: ProtectiveWrite, key: bytes, value: bytes, snapshot: OutlineStore) -> bytes:
+    if not value.startswith(ENCRYPTED_PREFIX):
+        return _edit(write, value, snapshot)
+    return snapshot.encrypt(_edit(write, snapshot.decrypt(value, key), snapshot), key, value)
 
 
 def _carried_node(write: ProtectiveWrite, live: bytes, stored: bytes) -> bytes:
@@ -107,7 +152,9 @@ def _carried_node(write: ProtectiveWrite, live: bytes, stored: bytes) -> bytes:
     return patch_object("NodeMarks", node, {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec})
 
 
-def _edit(write: ProtectiveWrite, value: bytes) -> bytes:
+def _edit(write: ProtectiveWrite, value: bytes, snapshot: OutlineStore) -> bytes:
+    if write.kind is WriteKind.CARRY_NODE:
+        return _carried_node(write, value, snapshot.plain_value("Node", write.name))
     if write.kind in (WriteKind.CARRY_POD, WriteKind.CARRY_CSI_NODE):
         if not value:
             raise ObjectError("the object is gone")

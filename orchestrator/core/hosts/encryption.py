@@ -101,6 +101,22 @@ def decryption_keys(rules: Sequence[EncryptionRule], resource: str) -> set[str]:
     return names
 
 
+def shared_keys(servers: Sequence[Sequence[EncryptionRule]], resource: str) -> tuple[KeyFingerprint, ...]:
+    """Return the local keys with which each of the API servers can read a resource, in the first server's order.
+
+    Of several keys with one name, only the first counts: an API server tries it first, and it may garble the value.
+    """
+    keys_by_server = []
+    for rules in servers:
+        first_by_name: dict[str, KeyFingerprint] = {}
+        for each in key_fingerprints(covering(rules, resource)):
+            first_by_name.setdefault(each.key, each)
+        keys_by_server.append(list(first_by_name.values()))
+    if not keys_by_server:
+        return ()
+    return tuple(key for key in keys_by_server[0] if all(key in keys for keys in keys_by_server))
+
+
 def key_fingerprints(rules: Iterable[EncryptionRule] | None) -> tuple[KeyFingerprint, ...]:
     """Return the local keys, in the order of the configuration."""
     found = []

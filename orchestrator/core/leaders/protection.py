@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.scope import CopyScope
-from orchestrator.core.applications.writes import edits_encrypted_value, new_values
+from orchestrator.core.applications.writes import lacks_key, new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.hosts.postgres import ServerRole
 from orchestrator.core.leaders.evidence import LeaderEvidence, compare_leader
@@ -122,8 +122,8 @@ class LeaderPlanner:
     def _edit(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
         """Return the protected leader if its writes are possible and allowed, or else the leader as it was found."""
         protected, writes = self._protect(system, leader, record)
-        if edits_encrypted_value(writes, self.snapshot, None):
-            return _with(leader, obstacle="its objects are encrypted at rest"), ()
+        if lacks_key(writes, self.snapshot, None):
+            return _with(leader, obstacle="its objects are encrypted at rest, and the key is missing"), ()
         if record.is_paused:
             return _with(leader, obstacle="it is paused in the snapshot"), ()
         try:
@@ -165,7 +165,8 @@ class LeaderPlanner:
             return False
         if leader.actual and not self.evidence.is_current:  # the hosts show how the election has ended
             return False
-        return all(live.value(*place) == self.snapshot.value(*place) for place in record_objects([leader]))
+        places = record_objects([leader])
+        return all(live.plain_value(*place) == self.snapshot.plain_value(*place) for place in places)
 
     def _with_obstacle(self, leader: Leader) -> Leader:
         """Treat a leader that was rebuilt on another volume as changed, although it has the same name."""

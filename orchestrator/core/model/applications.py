@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from pydantic import Field
 
+from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.leaders import Leader
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.attachments import CsiDisk
@@ -199,6 +200,8 @@ class Applications(Frozen):
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
         unreachable_disk_nodes: The lost or unreachable Nodes that keep their VolumeAttachments.
         restored: The Jobs, CronJobs and PVs as the run restores them. Null before format 17, and in a plain rollback.
+        lacking_keys: The Jobs, PVs and attachments that need an edit, for which an encryption key is missing. Empty
+            before format 19.
     """
 
     effects: tuple[Effect, ...] = ()
@@ -212,6 +215,7 @@ class Applications(Frozen):
     moved_disks: tuple[MovedDisk, ...] = ()
     unreachable_disk_nodes: tuple[str, ...] = ()
     restored: RestoredObjects | None = None
+    lacking_keys: tuple[str, ...] = ()
 
     def after_rollback(self) -> Applications:
         """Return the effects of the rollback, which also restores the Jobs whose pods the restore terminated."""
@@ -303,6 +307,8 @@ class Protection(Frozen):
         deferred: The writes of a saved plan that keep newer PVs. The run makes them before the controllers start.
         gaps: What could not be protected, in sentences.
         is_reduced: Whether `--no-protect` has dropped the edits of Jobs and CronJobs, and the fences.
+        keys: By resource, the encryption keys that every restored API server has. Only these encrypt an edited object.
+            Empty before format 19.
     """
 
     base_sha256: str
@@ -310,6 +316,7 @@ class Protection(Frozen):
     deferred: tuple[ProtectiveWrite, ...] = ()
     gaps: tuple[str, ...] = ()
     is_reduced: bool = False
+    keys: dict[str, tuple[KeyFingerprint, ...]] = Field(default_factory=dict)
 
 
 JOB_WRITES = (

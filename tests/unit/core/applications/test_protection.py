@@ -60,14 +60,15 @@ def test_a_job_is_suspended_and_loses_its_pod():
     assert forecast.applications.effects == ()
 
 
-def test_an_encrypted_object_is_read_but_never_written():
+def test_an_object_is_not_written_without_a_key_that_every_api_server_has():
     given = forecast_input([("Job", "shop/pay", b"k8s:enc:{}")], [])
     given.snapshot.decrypt = lambda value, _key: value.removeprefix(b"k8s:enc:")
 
     forecast, _ = protect(given)
 
     assert forecast.writes == ()
-    assert forecast.gaps == ("objects that are encrypted at rest: Job shop/pay",)
+    assert forecast.gaps == ("objects that are encrypted at rest, for lack of a key: Job shop/pay",)
+    assert forecast.applications.lacking_keys == ("Job shop/pay",)
     assert [effect.is_preventable for effect in forecast.applications.effects] == [False]
 
 
