@@ -12,6 +12,9 @@ from orchestrator.reasons import json_fault, model_fault
 
 NEWER_RELEASE_MESSAGE = "written by a newer release; upgrade orchestrator"
 _BOM = b"\xef\xbb\xbf"
+_MIN_COLLECTION_BYTES = 24
+_MIN_VALUE_BYTES = 6
+_SMALL_FILE_BYTES = 4 << 20
 
 
 class FormatError(ValueError):
@@ -32,6 +35,8 @@ def check_format(number: object, newest: int) -> None:
 
 def load_stored(text: bytes, newest: int) -> dict[str, Any]:
     """Parse a stored JSON object and check that its format number is at most ``newest``. Raises FormatError."""
+    if _is_too_dense(text):
+        raise FormatError("damaged: it has more values than a file of its size can hold")
     try:
         document = from_json(text.removeprefix(_BOM))
     except ValueError as error:
@@ -40,6 +45,16 @@ def load_stored(text: bytes, newest: int) -> dict[str, Any]:
         raise FormatError("not a JSON object")
     check_format(document.get("format"), newest)
     return document
+
+
+def _is_too_dense(text: bytes) -> bool:
+    """Return whether parsing would take far more memory than for a real file of this size.
+
+    `{},` has 3 bytes, and takes 72. Real files spend over 80 bytes on each object or list, and over 20 on each value.
+    """
+    collections = text.count(b"{") + text.count(b"[")
+    needed_bytes = collections * _MIN_COLLECTION_BYTES + text.count(b",") * _MIN_VALUE_BYTES
+    return needed_bytes > len(text) + _SMALL_FILE_BYTES
 
 
 def validate_stored[Model: BaseModel](model: type[Model], document: dict[str, Any]) -> Model:

@@ -4,10 +4,23 @@ import json
 from collections.abc import Mapping
 from typing import Annotated, Any, Literal, Self, get_origin
 
-from pydantic import BaseModel, ConfigDict, FailFast, PlainSerializer
+from pydantic import BaseModel, ConfigDict, GetPydanticSchema, PlainSerializer
 
 HashNumber = Annotated[int, PlainSerializer(str, return_type=str, when_used="json")]
 """The result of etcd's HashKV. It is not a quantity, so it is written to JSON as a string, like IDs and hashes."""
+
+
+def _failing_fast(schema: Any) -> Any:
+    """Stop each list and map of a field at its first invalid item. The errors of a million would take gigabytes."""
+    match schema["type"]:
+        case "tuple":
+            return schema | {"fail_fast": True, "items_schema": list(map(_failing_fast, schema["items_schema"]))}
+        case "dict":
+            return schema | {"fail_fast": True, "values_schema": _failing_fast(schema["values_schema"])}
+        case "nullable":
+            return schema | {"schema": _failing_fast(schema["schema"])}
+        case _:
+            return schema
 
 
 class Frozen(BaseModel):
@@ -15,12 +28,11 @@ class Frozen(BaseModel):
 
     @classmethod
     def __pydantic_init_subclass__(cls, **options: Any) -> None:
-        """Stop at a list's first invalid item. The errors of a million empty objects would take gigabytes."""
         super().__pydantic_init_subclass__(**options)
         for field in cls.model_fields.values():
             # A field with rules of its own is one that people write, and they want to see every fault.
-            if get_origin(field.annotation) is tuple and not field.metadata:
-                field.metadata.append(FailFast())
+            if get_origin(field.annotation) and not field.metadata:
+                field.metadata.append(GetPydanticSchema(lambda source, handler: _failing_fast(handler(source))))
 
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Raise TypeError for an unknown field, which pydantic would accept and then leave out of the JSON."""
