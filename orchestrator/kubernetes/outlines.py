@@ -291,7 +291,7 @@ _MESSAGES = {
     "PodScheduling": "1 metadata LabeledMeta, 2 spec SchedulingSpec, 3 status Phase",
     "SchedulingSpec": "10 nodeName string, 18 affinity Affinity, 22 tolerations []Toleration, "
     "33 topologySpreadConstraints []Spread",
-    "Toleration": "1 key string, 4 effect string",
+    "Toleration": "1 key string, 2 operator string, 3 value string, 4 effect string",
     "Spread": "3 whenUnsatisfiable string, 4 labelSelector Selector",
     "Affinity": "2 podAffinity PodAffinity, 3 podAntiAffinity PodAffinity",
     "PodAffinity": "1 requiredDuringSchedulingIgnoredDuringExecution []AffinityTerm",

@@ -1,10 +1,13 @@
 """What a pod requires of its place, from the view `PodScheduling`. Only the scheduler enforces it, and only once."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.kubernetes.outlines import Outline, as_selector
+
+_INTEGER = re.compile(r"0|-?[1-9][0-9]{0,18}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,5 +45,22 @@ def is_declared_barrier(taint: Outline) -> bool:
 
 
 def tolerates(pod: Outline, taint: Outline) -> bool:
-    """Go by the taint's key and effect. An empty field of a toleration matches any."""
-    return any(one.key in ("", taint.key) and one.effect in ("", taint.effect) for one in pod.spec.tolerations)
+    return any(_matches(toleration, taint) for toleration in pod.spec.tolerations)
+
+
+def _matches(toleration: Outline, taint: Outline) -> bool:
+    """Source: `ToleratesTaint` in k8s.io/api, core/v1/toleration.go. An empty key or effect matches any."""
+    if toleration.key not in ("", taint.key) or toleration.effect not in ("", taint.effect):
+        return False
+    are_numbers = _INTEGER.fullmatch(taint.value) and _INTEGER.fullmatch(toleration.value)
+    match toleration.operator:
+        case "Exists":
+            return True
+        case "" | "Equal":
+            return bool(taint.value == toleration.value)
+        case "Lt" if are_numbers:
+            return int(taint.value) < int(toleration.value)
+        case "Gt" if are_numbers:
+            return int(taint.value) > int(toleration.value)
+        case _:
+            return False

@@ -165,3 +165,24 @@ def test_a_moved_pod_leaves_a_node_that_regains_a_taint(key, effect, toleration,
     after = [replica("web", 0, "a2", is_new=True, tolerations=[toleration])]
 
     assert count_kept(before, after, taints=[{"key": key, "effect": effect}]) == kept
+
+
+@pytest.mark.parametrize(
+    ("operator", "value", "kept"),
+    [
+        ("", "5", 1),
+        ("Equal", "5", 1),
+        ("Equal", "6", 0),
+        ("", "", 0),
+        ("Exists", "", 1),
+        ("Lt", "10", 1),
+        ("Gt", "10", 0),
+        ("Gt", "x", 0),
+    ],
+)
+def test_a_toleration_must_match_the_value_of_a_regained_taint(operator, value, kept):
+    tolerations = [{"key": "tier", "operator": operator, "value": value}]
+    before = [replica("web", 0, "a1", tolerations=tolerations)]
+    after = [replica("web", 0, "a2", is_new=True, tolerations=tolerations)]
+
+    assert count_kept(before, after, taints=[{"key": "tier", "value": "5", "effect": "NoSchedule"}]) == kept
