@@ -54,7 +54,10 @@ def find_author(
     if old is None:
         entries = _newest(entries, between_s)
     elif old:
-        entries = _writers(old, new, between_s)
+        try:
+            entries = _writers(old, new, between_s)
+        except RecursionError:  # a custom resource may have thousands of levels
+            return Author()
     names = {str(entry.get("manager") or "") for entry in entries}
     if len(names) != 1:
         return Author()

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from orchestrator.core.yaml_limits import MAX_DEPTH
 from orchestrator.frozen import Frozen
 
 Json = Any
@@ -36,6 +37,18 @@ def diff_fields(old: Json, new: Json, path: str = "") -> Iterator[FieldChange]:
             yield from diff_fields(old_item, new_item, f"{path}[{index}]")
     elif not is_same(old, new):
         yield FieldChange(path=path, old=old, new=new)
+
+
+def is_too_deep(value: Json) -> bool:
+    """Return whether a value has more levels than can be compared and printed. The API server accepts 10,000."""
+    level = [value]
+    for _ in range(MAX_DEPTH):
+        maps = [item.values() for item in level if isinstance(item, Mapping)]
+        lists = [item for item in level if isinstance(item, list)]
+        level = [*children for children in (*maps, *lists)]
+        if not level:
+            return False
+    return True
 
 
 def field_path(parent: str, name: str) -> str:

@@ -11,7 +11,7 @@ from orchestrator.core.changes.changes import ChangeFilter
 from orchestrator.core.changes.edits import Edit, Object, ObjectReader
 from orchestrator.core.changes.helm import VERB_BY_STATUS, recorded_release
 from orchestrator.core.changes.origin import content, metadata_texts
-from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading
+from orchestrator.core.objects.differences import HIDDEN_VALUE, diff_for_reading, is_too_deep
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.replay.clocks import MAX_PAUSE_S
@@ -105,6 +105,9 @@ class ActionFormat:
             old = new = None
         old = _for_reading(old)
         new = _for_reading(new)
+        if is_too_deep(old) or is_too_deep(new):
+            note = "nested too deeply to be compared"
+            old = new = None
         if edit.key.resource == "secrets" and not self.show_secrets:
             new = _hide_values(new, old or new)
             old = _hide_values(old, old)
