@@ -196,6 +196,14 @@ def encryption_key_name(value: bytes) -> tuple[str, str] | None:
     return provider.decode("utf-8", "replace"), key.decode("utf-8", "replace")
 
 
+def as_stored_key_name(name: str) -> str:
+    """Return what ``encryption_key_name`` finds of a configured name.
+
+    A name may contain a colon, but so may the ciphertext after it. Only a trial can tell `key:1` from `key:2`.
+    """
+    return name.partition(":")[0]
+
+
 def _repeated(message: Message, field: Field) -> Iterator[object]:
     if isinstance(message, memoryview):
         try:

@@ -198,11 +198,9 @@ async def _check_fit(archive: Archive, paths: Mapping[str, tuple[str, ...]], dam
         return FileTree(archive.files[host]).text(path) or None
 
     servers = [service for service in damaged.state.services if service.kind is ServiceKind.API_SERVER]
-    is_api_serving = any(service.works for service in servers)
+    serving = [service.host for service in servers if service.works]
     cluster = damaged.cluster
-    return await check_replaced_files(
-        cluster, damaged.facts_by_host, paths, read_archived, is_api_serving=is_api_serving
-    )
+    return await check_replaced_files(cluster, damaged.facts_by_host, paths, read_archived, serving=serving)
 
 
 def _may_start(host: str, fit: Fit, damaged: DamagedCluster) -> bool:

@@ -16,7 +16,12 @@ from orchestrator.app.session.encryption_keys import read_remote_keys
 from orchestrator.app.session.key_trial import EncryptedValues
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.key_trial import UnreadableObject, check_stays_readable
-from orchestrator.core.checks.returning_files import check_changed_settings, check_unread_settings, has_usable_keys
+from orchestrator.core.checks.returning_files import (
+    check_changed_settings,
+    check_unread_settings,
+    has_usable_keys,
+    without_retired_keys,
+)
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
@@ -25,6 +30,7 @@ from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.timeouts import COPY_S
 from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import OrchestratorError, UnverifiedError
+from orchestrator.kubernetes.contents import ContentsReader
 
 ReadFile = Callable[[str, str], Awaitable[str | None]]
 """Takes a host and a path, and returns the text that the file will have, or None if there is none."""
@@ -44,9 +50,12 @@ async def check_replaced_files(
     paths: Mapping[str, Collection[str]],
     read: ReadFile,
     *,
-    is_api_serving: bool = False,
+    serving: Collection[str] = (),
 ) -> Fit:
-    """``facts_by_host`` has the current facts, and ``paths`` the files that change on each host."""
+    """``facts_by_host`` has the current facts, and ``paths`` the files that change on each host.
+
+    ``serving`` are the hosts whose API servers are known to work.
+    """
     names = [host.name for host in cluster.inventory.hosts_to_stop]
     manifests = {host: await _read_manifests(cluster, host, paths[host], read) for host in paths}
     with cluster.assuming({host: texts for host, texts in manifests.items() if texts}):
@@ -54,7 +63,7 @@ async def check_replaced_files(
     before = {name: facts_by_host[name] for name in names}
     after = {name: observation.facts_by_host[name] for name in names}
     findings: list[Finding] = []
-    trial = _KeyTrial(cluster, before, after, is_api_serving)
+    trial = _KeyTrial(cluster, before, after, is_api_serving=bool(serving))
     for host, changed in paths.items():
         facts = after[host]
         findings += check_unread_settings(cluster.inventory.host(host), facts, changed)
@@ -69,6 +78,11 @@ async def check_replaced_files(
         elif facts.api.is_installed and manifests[host]:
             findings += await trial.check(host, None)
     data_by_host = await read_all_stored_data(cluster, after, "the current data")
+    for host, data in data_by_host.items():
+        if trial.live_keys is None:
+            data_by_host[host] = without_retired_keys(data, [before[name] for name in names if name in serving])
+        else:
+            data_by_host[host] = replace(data, stored_with=trial.live_keys)
     return Fit(after, (*check_changed_settings(before, after, data_by_host), *findings))
 
 
@@ -87,12 +101,16 @@ def _with_encryption(facts: HostFacts, text: str | None) -> HostFacts:
 
 @dataclass
 class _KeyTrial:
-    """Tries a host's future encryption keys on the live data. That takes a download, so it is avoided if possible."""
+    """Tries a host's future encryption keys on the live data. That takes a download, so it is avoided if possible.
+
+    After a download, ``live_keys`` has each resource's keys, without those of former revisions.
+    """
 
     cluster: Cluster
     before: Mapping[str, HostFacts]
     after: Mapping[str, HostFacts]
     is_api_serving: bool
+    live_keys: Mapping[str, tuple[str, ...]] | None = None
     _values: EncryptedValues | None = None
 
     async def check(self, host: str, text: str | None) -> list[Finding]:
@@ -135,8 +153,10 @@ class _KeyTrial:
             script = Script(file="observe/snapshot.sh", values=inputs, timeout_s=COPY_S)
         self.cluster.reporter.note(f"trying the encryption keys on the data of {source.host}")
         values = EncryptedValues(self.after[host].api.etcd_prefix)
+        contents = ContentsReader()
         async with downloaded(self.cluster, source.host, script) as path:
-            await asyncio.to_thread(open_snapshot, path, values, allow_unhashed=True)
+            await asyncio.to_thread(open_snapshot, path, values, contents, allow_unhashed=True)
+        self.live_keys = contents.result().encryption_by_resource or None
         self._values = values
         return values
 

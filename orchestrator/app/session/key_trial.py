@@ -1,6 +1,6 @@
 """Try encryption keys on every live value of some data. Keys and plaintext stay in memory."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from orchestrator.adapters.objects.at_rest import EncryptionKey, EncryptionKeys, find_fault, parse_keys
@@ -63,7 +63,7 @@ class EncryptedValues:
             if resource not in keys_by_resource:
                 keys_by_resource[resource] = tuple(covering(keys, resource))
             value = read_value(pair)
-            name = " ".join(encryption_key_name(value) or ())
+            name = _key_name(keys, value)
             if fault := find_fault(keys_by_resource[resource], value, path):
                 unreadable.append(UnreadableObject(path, resource, name, fault))
             else:
@@ -73,6 +73,12 @@ class EncryptedValues:
         for each in unreadable:
             key_works = (keys_by_resource[each.resource], each.key) in working
             yield replace(each, is_stray=key_works and each.fault is KeyFault.REPLACED)
+
+
+def _key_name(keys: Iterable[EncryptionKey], value: bytes) -> str:
+    """Prefer a configured name, because the value alone does not show where a name with a colon ends."""
+    names = [f"{key.provider} {key.name}" for key in keys if value.startswith(key.prefix)]
+    return max(names, key=len) if names else " ".join(encryption_key_name(value) or ())
 
 
 def try_archived_keys(values: EncryptedValues, host: str, configuration: bytes, path: str) -> Iterator[Finding]:

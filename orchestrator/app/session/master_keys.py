@@ -52,8 +52,9 @@ async def _try_keys(cluster: Cluster, values: EncryptedValues, name: str, group:
         unreadable = values.unreadable_with(keys)
         findings: list[Finding] = []
         for facts in group:
-            # A host's summary of a configuration with YAML aliases is incomplete.
-            are_names_checked = facts.member.trust.encryption is not None
+            # A host's summary of a configuration with YAML aliases is incomplete, and names count only up to a colon.
+            has_colons = any(":" in key.name for key in keys.keys)
+            are_names_checked = facts.member.trust.encryption is not None and not has_colons
             findings += check_readable(facts.host, name, unreadable, are_names_checked=are_names_checked)
         return findings
     return untried

@@ -1,6 +1,6 @@
 """Check that every API server can read the stored objects, whether they are encrypted or not."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from orchestrator.core.hosts.encryption import decryption_keys, replaced_keys
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -9,7 +9,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import join_names, printable, truncate_list
-from orchestrator.kubernetes.fields import IDENTITY
+from orchestrator.kubernetes.fields import IDENTITY, as_stored_key_name
 
 
 def check_equal_keys(servers: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -47,7 +47,7 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
         return
     missing: dict[str, list[str]] = {}
     for resource, keys in stored_with.items():
-        for key in set(keys) - decryption_keys(rules or (), resource):
+        for key in unreadable_keys(facts, resource, keys):
             missing.setdefault(key, []).append(resource)
     # A member's database is searched as a whole, with its former revisions and free pages.
     doubt = "" if data.is_snapshot else "; if all those objects were rewritten since: --override encryption-key"
@@ -65,10 +65,16 @@ def check_encryption_keys(facts: HostFacts, data: StoredData) -> Iterator[Findin
     yield from _check_fingerprints(facts, data)
 
 
+def unreadable_keys(facts: HostFacts, resource: str, keys: Iterable[str]) -> set[str]:
+    """Return those of the keys of a resource's stored objects that the host's API server lacks."""
+    configured = decryption_keys(facts.member.trust.encryption or (), resource)
+    return set(keys) - configured - set(map(as_stored_key_name, configured))
+
+
 def _check_fingerprints(facts: HostFacts, data: StoredData) -> Iterator[Finding]:
     """Block if a key that the data uses has been replaced under its name. Data on the laptop gets a trial instead."""
     used = {*keys for keys in (data.stored_with or {}).values()}
-    needed = [each for each in data.served_with if each.key in used]
+    needed = [each for each in data.served_with if as_stored_key_name(each.key) in used]
     current = facts.member.trust.key_fingerprints
     if replaced := replaced_keys(needed, current):
         what = f"its key {printable(join_names(replaced))} has been replaced since it served {data.name}"

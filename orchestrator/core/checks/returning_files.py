@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
+from orchestrator.core.checks.encryption import unreadable_keys
 from orchestrator.core.checks.node import check_start_requirements
 from orchestrator.core.checks.start import api_server_version, check_can_start
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -80,6 +81,18 @@ def check_changed_settings(
         else:
             remedy = f"keep the current files; to restore other data before anything starts: --override {finding.name}"
             yield finding.model_copy(update={"remedy": remedy})
+
+
+def without_retired_keys(data: StoredData, serving: Iterable[HostFacts]) -> StoredData:
+    """Drop the keys that a working API server lacks: after a rotation, only former revisions have them."""
+    reader = next(filter(has_usable_keys, serving), None)
+    if reader is None or data.stored_with is None:
+        return data
+    in_use = {}
+    for resource, keys in data.stored_with.items():
+        retired = unreadable_keys(reader, resource, keys)
+        in_use[resource] = tuple(key for key in keys if key not in retired)
+    return replace(data, stored_with=in_use)
 
 
 def has_usable_keys(facts: HostFacts) -> bool:

@@ -110,6 +110,21 @@ def test_both_accept_the_backup_once_both_keys_are_listed():
     simulate(story, masters=3)
 
 
+@pytest.mark.parametrize("name", ["key:1", "2027-01-08T10:00:00Z"])
+def test_name_of_a_key_may_have_a_colon(name):
+    async def story(site):
+        write_backup(site, (NAMESPACE, (SECRET, encrypt(SECRET, b"k8s\0", OLD_KEY, name=name))))
+        give_keys(site, rule(NEW_KEY, name=f"{name}0"))
+        with pytest.raises(RefusedError, match="lacks"):
+            await site.save_plan()
+
+        give_keys(site, rule(OLD_KEY, name=name))
+        assert await site.save_plan()
+        assert not blockers(await rehearse(site))
+
+    simulate(story)
+
+
 def test_keys_stay_on_the_masters_if_nothing_is_encrypted():
     async def story(site):
         write_backup(site, [NAMESPACE])

@@ -10,6 +10,7 @@ from orchestrator.core.checks.returning_files import (
     check_all_can_start,
     check_changed_settings,
     check_returning_manifests,
+    without_retired_keys,
 )
 from orchestrator.core.checks.start import check_can_start
 from orchestrator.core.hosts.encryption import key_fingerprints
@@ -68,6 +69,17 @@ def test_changed_files_are_blocked_only_for_what_they_break():
     after = altered(MASTER, trust=Trust(encryption=read_encryption_rules(KEYS.replace("name: a", "name: z"))))
     findings = check_changed_settings({"master-1": MASTER}, {"master-1": after}, NEWER)
     assert [finding.name for finding in blockers(findings)] == ["encryption-key"]
+
+
+def test_key_of_former_revisions_is_not_demanded_of_a_working_api_server():
+    hosts = {"master-1": MASTER}
+    rotated = replace(DATA, stored_with={"secrets": ("aescbc retired", *DATA.stored_with["secrets"])})
+    assert list(check_changed_settings(hosts, hosts, {"master-1": without_retired_keys(rotated, [])}))
+
+    data = {"master-1": without_retired_keys(rotated, [MASTER])}
+    assert not list(check_changed_settings(hosts, hosts, data))
+    older = altered(MASTER, trust=Trust(encryption=read_encryption_rules(KEYS.replace("name: a", "name: retired"))))
+    assert blockers(check_changed_settings(hosts, {"master-1": older}, data))
 
 
 def restore_with_settings(*, has_predecessor=True):
