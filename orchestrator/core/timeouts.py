@@ -304,8 +304,17 @@ SCHEDULED_BACKUP_S = 7200
 OPTIONAL_COPY_S = 60
 """How long a rollback may be delayed by a copy on which no data depends."""
 
+UNHURRIED_COPY_S = 15 * 60
+"""The same while the API is up. Without the copy, finished Jobs run again, and every pod restarts without a drain."""
+
 OPTIONAL_UPLOAD_S = 2 * OPTIONAL_COPY_S
-"""When the upload of that copy is abandoned. The link was measured to carry it in half that time, but may slow down."""
+"""When the upload of that copy is abandoned, at the earliest: see ``COPY_MARGIN``."""
+
+COPY_MARGIN = 2
+"""How many times its estimate the reading or the upload of that copy may take. The measured link may slow down."""
+
+API_RECHECK_S = 30
+"""How often a rollback that waits for that copy checks that the API is still up."""
 
 MAX_CLOCK_AHEAD_S = 15 * 60
 """How far in the future a backup may be dated, because clocks differ. A later date means that a clock is wrong."""

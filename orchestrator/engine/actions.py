@@ -9,7 +9,7 @@ from orchestrator.core.model.outcome import ActionOutcome, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
 from orchestrator.core.runs.progress import is_plain_command, suggest_resume
 from orchestrator.core.text import format_duration
-from orchestrator.core.timeouts import OPTIONAL_UPLOAD_S
+from orchestrator.core.timeouts import COPY_MARGIN, OPTIONAL_UPLOAD_S
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, suggest_command
@@ -71,11 +71,12 @@ class ActionRunner:
         """Raise HaltedError if an optional copy is too slow, so that the plain rollback takes over."""
         if push.source_host or not self.plan.is_optional_copy:
             return await self._push(host, push)
+        limit_s = max(OPTIONAL_UPLOAD_S, COPY_MARGIN * self.plan.estimate.copy_s)
         try:
-            async with asyncio.timeout(OPTIONAL_UPLOAD_S):
+            async with asyncio.timeout(limit_s):
                 return await self._push(host, push)
         except TimeoutError:
-            message = f"the copy has not reached {host} within {format_duration(OPTIONAL_UPLOAD_S)}"
+            message = f"the copy has not reached {host} within {format_duration(limit_s)}"
             raise HaltedError(message, suggest_command("rollback", self.plan.run)) from None
 
     async def _push(self, host: str, push: Push) -> ActionOutcome:

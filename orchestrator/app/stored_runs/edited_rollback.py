@@ -6,7 +6,8 @@ It remains the way back if anything here fails.
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+import math
+from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
@@ -31,8 +32,8 @@ from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.loading import LoadedRun
 from orchestrator.core import timeouts
 from orchestrator.core.applications.rollback import (
+    CopyBudget,
     CopyNeed,
-    affordable_bytes,
     may_have_stateful_data,
     restored_by,
     revision_helps,
@@ -63,6 +64,7 @@ from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_
 from orchestrator.core.plans.undo.target import RollbackLoss
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.unresumable import with_fallback
+from orchestrator.core.text import format_duration, format_size
 from orchestrator.core.transfer.relay import count_laptop_uploads
 from orchestrator.core.verification.api_queries import ready_checks
 from orchestrator.engine.observe import read_newest_attempt_name
@@ -71,7 +73,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.kubernetes.attachments import CsiDisk
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.ports import HostReadError
-lazy from orchestrator.app.salvage.set_aside import salvage_set_aside
+lazy from orchestrator.app.salvage.set_aside import SetAsideData, find_set_aside
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,24 +161,22 @@ class EditedRollbackRun(RunExtension):
         masters = self.plan.inventory.masters
         attempts = {host.name: await read_newest_attempt_name(remotes, host, run) for host in masters}
         try:
-            return await _salvage(self.plan.undoes, session)
+            old_data = await find_set_aside(self.plan.undoes, session)
+            return await old_data.salvage()
         finally:
             for host, attempt in attempts.items():  # the host's next step reports a failure
                 await remotes[host].settle(run, attempt, timeouts.SETTLE_WAIT_S)
 
 
-async def _salvage(run: str, session: Session, max_bytes: int | None = None) -> ReadableSnapshot:
-    return await salvage_set_aside(run, session, max_bytes)
-
-
 async def choose_rollback(request: RollbackRequest, outer: Session) -> ChosenRollback:
     """Choose between the plain rollback and a copy. Raises RefusedError if the old data shows a blocker.
 
-    a copy could serve    API     the old data is read for      if that fails
-    data                  up      as long as it takes           plain, and every moved disk is suspected
-    data                  down    a few minutes                 the same
-    Jobs                  any     a minute, if it is small      plain, with a warning
-    only the revision     up      a minute, if it is small      plain
+    a copy could serve    API     the old data is read                       if that fails
+    data                  up      for as long as it takes                    plain, and every moved disk is suspected
+    data                  down    for a few minutes                          the same
+    Jobs                  up      if the copy's estimate is 15 minutes       plain, with a warning
+    Jobs                  down    if it is a minute                          the same
+    only the revision     up      as for Jobs; a minute with --no-protect    plain
     only the revision     down    not at all
 
     If etcd has a v2 store, which a copy would lack, only the first two rows lead to a copy.
@@ -229,18 +229,60 @@ async def _try_copy(
     is_up = not request.latest.state.run_locks and await _is_api_ready(plain, cluster)
     if not (is_up or need.for_data or need.for_jobs):
         return ChosenRollback(plain)
-    max_bytes = await _affordable_bytes(plain, restore, cluster) if need.for_jobs or need.for_revision else 0
-    if not (need.for_data or max_bytes):
+    link_s_per_byte = math.inf
+    if need.for_jobs or need.for_revision:
+        link_s_per_byte = await seconds_per_byte(cluster, plain.masters[0])
+    uploads = count_laptop_uploads(restore.relay, plain.masters)
+    budget = CopyBudget.of(link_s_per_byte, uploads, is_up=is_up, protects=request.protects)
+    if not (need.for_data or budget.is_measured):
         return Unavailable("the link to the masters is too slow")
     session = Session.on(cluster)
     outer.cleanup.push_async_callback(session.cleanup.aclose)
     cluster.reporter.note("reading the data from before the restore, to roll back through a copy of it")
     if request.will_prompt:
         cluster.reporter.note("to skip this, press Ctrl-C: you will be offered the plain rollback, with its risks")
-    limit_s = _time_limit_s(restore, is_up=is_up) if need.for_data else timeouts.OPTIONAL_COPY_S
-    work = optional(_choose(request, need, session, max_bytes), limit_s)
+    work = _choose_in_time(request, need, session, budget, is_up=is_up)
     chosen = await unless_interrupted(work, cluster.stop, will_prompt=request.will_prompt)
     return chosen or Unavailable("you have interrupted the reading of the old data")
+
+
+async def _choose_in_time(
+    request: RollbackRequest, need: CopyNeed, session: Session, budget: CopyBudget, *, is_up: bool
+) -> ChosenRollback | Unavailable:
+    """Find the size of the old data first, because the time limit of an optional copy depends on it."""
+    cluster = await session.cluster(needs=())
+    restore = request.target.plan
+    began_s = cluster.clock.monotonic()
+    limit_s = _time_limit_s(restore, is_up=is_up) if need.for_data else timeouts.OPTIONAL_COPY_S
+    old_data = await optional(find_set_aside(restore.run, session), limit_s)
+    if isinstance(old_data, Unavailable):
+        return old_data
+    size = format_size(old_data.size_bytes)
+    estimate_s = budget.estimate_s(old_data.size_bytes)
+    if not (need.for_data or budget.allows(old_data.size_bytes)):
+        return Unavailable(f"a copy of {size} would take about {format_duration(estimate_s)} over this link")
+    if budget.is_measured:
+        cluster.reporter.note(f"a copy of {size} takes about {format_duration(estimate_s)}")
+    work = _choose(request, need, session, old_data, budget)
+    if not need.for_data:
+        limit_s = budget.reading_limit_s(old_data.size_bytes)
+        work = _while_api_is_up(work, request.plain, cluster)
+    return await optional(work, max(limit_s - (cluster.clock.monotonic() - began_s), 0))
+
+
+async def _while_api_is_up(work: Awaitable[ChosenRollback], plain: Plan, cluster: Cluster) -> ChosenRollback:
+    """Raise OrchestratorError if the wait has become an outage that is longer than an urgent rollback's."""
+    task = asyncio.ensure_future(work)
+    try:
+        await asyncio.wait([task], timeout=timeouts.OPTIONAL_COPY_S)
+        while not task.done():
+            if not await _is_api_ready(plain, cluster) and not task.done():
+                raise OrchestratorError("no API server is ready any more")
+            await asyncio.wait([task], timeout=timeouts.API_RECHECK_S)
+        return task.result()
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
 
 
 async def _without_old_data(
@@ -264,11 +306,6 @@ def _time_limit_s(restore: Plan, *, is_up: bool) -> float:
     return timeouts.COPY_S if is_up else 4 * timeouts.reading_s(restore.snapshot.size_bytes + WAL_SEGMENT_BYTES)
 
 
-async def _affordable_bytes(plain: Plan, restore: Plan, cluster: Cluster) -> int:
-    uploads = count_laptop_uploads(restore.relay, plain.masters)
-    return affordable_bytes(await seconds_per_byte(cluster, plain.masters[0]), uploads)
-
-
 async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
     queries = []
     for host, check in ready_checks(plain).items():
@@ -277,11 +314,12 @@ async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
     return any(output.exit_code == 0 for output in await asyncio.gather(*queries))
 
 
-async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, max_bytes: int) -> ChosenRollback:
-    """``max_bytes`` is the size of the largest database that is worth a copy on which no data depends."""
+async def _choose(
+    request: RollbackRequest, need: CopyNeed, session: Session, old_data: SetAsideData, budget: CopyBudget
+) -> ChosenRollback:
     cluster = await session.cluster(needs=())
     plain = request.plain
-    source = await _salvage(request.target.plan.run, session, None if need.for_data else max_bytes)
+    source = await old_data.salvage()
     checked = await examine_restore(await _prepare(request, source, session), cluster)
     if unreadable := key_blockers(checked.preflight.findings):  # the plain rollback would start on the same data
         findings = tuple(apply_overrides(finding, request.overrides) for finding in unreadable)
@@ -289,8 +327,12 @@ async def _choose(request: RollbackRequest, need: CopyNeed, session: Session, ma
     forecast = await forecast_checked(checked, session)
     if forecast.effects.parking is None:
         raise OrchestratorError("the applications cannot be examined")
-    is_small = checked.scan.facts.size_bytes <= max_bytes
+    is_small = budget.allows(checked.scan.facts.size_bytes)
     chosen = await _choose_by_edits(request, need, checked, forecast, session, is_small=is_small)
+    if chosen.file and is_small:  # its upload may take as long
+        size_bytes = max(old_data.size_bytes, checked.scan.facts.size_bytes)
+        estimate = chosen.plan.estimate.model_copy(update={"copy_s": round(budget.estimate_s(size_bytes))})
+        chosen = replace(chosen, plan=chosen.plan.model_copy(update={"estimate": estimate}))
     if request.protects:
         return chosen
     # Without a fence, such a database gets a stale primary. As in a restore, that also needs the override.
@@ -311,7 +353,7 @@ async def _choose_by_edits(
 
     the copy would edit          it is made
     disks, PVs or primaries      always
-    only Jobs and CronJobs       if the database is small, and etcd has no v2 store
+    only Jobs and CronJobs       if its estimate is within the budget, and etcd has no v2 store
     nothing but the revision     likewise, and only with a quorum
     """
     cluster = await session.cluster(needs=())
@@ -333,7 +375,7 @@ async def _choose_by_edits(
         if not isinstance(chosen, Unavailable):
             return replace(chosen, disks=forecast.workloads.disks)
         cluster.reporter.note(f"rolling back without a copy: {chosen.reason}")
-    if not need.for_data:
+    if not (need.for_data or effects.applications.lacking_keys):
         return ChosenRollback(plain)
     return replace(_unprotected(plain, effects.applications, None), disks=forecast.workloads.disks)
 

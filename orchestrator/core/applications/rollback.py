@@ -1,5 +1,6 @@
 """Whether a rollback needs an edited copy of the old data, and what it risks without one."""
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -19,7 +20,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.timeouts import OPTIONAL_COPY_S
+from orchestrator.core.timeouts import COPY_MARGIN, OPTIONAL_COPY_S, UNHURRIED_COPY_S
 from orchestrator.core.times import to_unix_time
 
 _PREPARED_BYTES_PER_S = 20 << 20
@@ -75,10 +76,38 @@ class CopyNeed(NamedTuple):
     for_revision: bool
 
 
-def affordable_bytes(link_s_per_byte: float, uploads: int) -> int:
-    """Return the size of the largest database for which an urgent rollback waits, if no data depends on it."""
-    transfer_s = link_s_per_byte * max(uploads, 1) / 3  # A database compresses to a third.
-    return int(OPTIONAL_COPY_S / (transfer_s + 1 / _PREPARED_BYTES_PER_S))
+class CopyBudget(NamedTuple):
+    """How long a rollback waits for a copy on which no data depends.
+
+    Attributes:
+        s_per_byte: The time that a byte of the database takes. It is infinite if the link could not be measured.
+    """
+
+    limit_s: float
+    s_per_byte: float
+
+    @classmethod
+    def of(cls, link_s_per_byte: float, uploads: int, *, is_up: bool, protects: bool) -> CopyBudget:
+        """``is_up`` says that an API server is ready, and that no run keeps anything down."""
+        transfer_s = link_s_per_byte * max(uploads, 1) / 3  # A database compresses to a third.
+        limit_s = UNHURRIED_COPY_S if is_up and protects else OPTIONAL_COPY_S
+        return cls(limit_s, transfer_s + 1 / _PREPARED_BYTES_PER_S)
+
+    @property
+    def is_measured(self) -> bool:
+        return math.isfinite(self.s_per_byte)
+
+    def estimate_s(self, size_bytes: int) -> float:
+        return size_bytes * self.s_per_byte
+
+    def allows(self, size_bytes: int) -> bool:
+        return self.is_measured and self.estimate_s(size_bytes) <= self.limit_s
+
+    def reading_limit_s(self, size_bytes: int) -> float:
+        """Abandon a small copy that stalls as early as an urgent one."""
+        if self.limit_s == OPTIONAL_COPY_S:
+            return OPTIONAL_COPY_S
+        return max(OPTIONAL_COPY_S, COPY_MARGIN * self.estimate_s(size_bytes))
 
 
 def with_risks(applications: Applications, unedited: Applications, obstacle: str | None) -> Applications:
@@ -93,6 +122,7 @@ def with_risks(applications: Applications, unedited: Applications, obstacle: str
         "unknown": (*gaps, *applications.unknown),
         "may_lack_workers": applications.may_lack_workers or unedited.may_lack_workers,
         "moved_disks": unedited.moved_disks,
+        "lacking_keys": unedited.lacking_keys,
     }
     return applications.model_copy(update=changes)
 

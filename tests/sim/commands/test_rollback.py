@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from contextlib import suppress
 from functools import partial, wraps
 from signal import SIGINT, SIGTERM
 from unittest.mock import AsyncMock, Mock
@@ -358,7 +359,7 @@ async def test_an_urgent_rollback_is_plain_and_has_no_new_warning(site, obstacle
     if obstacle == "link":
         use_thin_link(site)
     elif obstacle == "size":
-        site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 500_000)
+        site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 70_000)
     elif obstacle == "API":
         site.patch.setattr(type(site.world), "api_ready", lambda *_: False)
     elif obstacle == "stall":
@@ -431,6 +432,73 @@ async def test_only_an_optional_copy_gives_way_if_the_link_slows_down(site, is_o
 
     assert_rolled_back(site, await site.undo(), is_edited=not is_optional)
     assert (asyncio.get_running_loop().time() - began_s < 600) == is_optional
+
+
+def slow_down(site):
+    """At this rate, the copy takes about three minutes, of which the download and the upload each take over two."""
+    without_volumes(site)
+    site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 500_000)
+    site.download_s = 200
+    push = SimRemote.push
+
+    async def slow_push(remote, source, path, *arguments):
+        if path.endswith("/snapshot.db"):
+            await asyncio.sleep(200)
+        return await push(remote, source, path, *arguments)
+
+    site.patch.setattr(SimRemote, "push", slow_push)
+
+
+def stop_api(site):
+    site.patch.setattr(type(site.world), "api_ready", lambda *_: False)
+
+
+def after_work(test):
+    """Run the test once a Job has finished since the restore, and the link has become slow."""
+
+    async def story(site, arguments):
+        site.shop.add(stored("Job", "shop/pay", {"completions": 1}, {"active": 1}))
+        await site.back_up()
+        await site.restore()
+        complete = {"conditions": [{"type": "Complete", "status": "True"}]}
+        await site.change(lambda shop: shop.add(stored("Job", "shop/pay", {"completions": 1}, complete)))
+        slow_down(site)
+        await test(site, **arguments)
+
+    @wraps(partial(test, None))
+    def run(**arguments):
+        simulate(partial(story, arguments=arguments))
+
+    return run
+
+
+@after_work
+async def test_a_large_copy_is_awaited_while_the_api_is_up(site):
+    completed = await site.undo()
+
+    assert completed.plan.is_optional_copy
+    assert "conditions" in site.store.live.read("Job", "shop/pay")["status"]
+    assert any(re.fullmatch(r"a copy of 217.0 MiB takes about 3m\d+s", note) for note in site.notes)
+
+
+@pytest.mark.parametrize("urgency", ["--no-protect", "no API", "the API goes down", "Ctrl-C"])
+@after_work
+async def test_a_large_copy_is_dropped_within_a_minute_if_the_rollback_is_urgent(site, urgency):
+    if urgency == "no API":
+        stop_api(site)
+    elif urgency == "the API goes down":
+        site.events["download"] = partial(stop_api, site)
+    elif urgency == "Ctrl-C":
+        site.events["download"] = partial(site.send_signal, SIGINT)
+    began_s = asyncio.get_running_loop().time()
+    waited_s = []
+    site.events["confirmation"] = lambda: waited_s.append(asyncio.get_running_loop().time() - began_s)
+
+    with suppress(HaltedError):  # this API never returns
+        await site.undo(protects=urgency != "--no-protect")
+
+    assert not site.shown_plan.is_edited_rollback
+    assert waited_s[0] < 70
 
 
 def enable_v2(site):
