@@ -91,6 +91,13 @@ def join_names(names: Sequence[str]) -> str:
     return f"{join_names(names[:3])} and {len(names) - 3} more"
 
 
+def name_first(names: Sequence[str], limit: int = 1) -> str:
+    """Join up to ``limit`` names with commas, and count the rest. A single further name is as short as its count."""
+    if len(names) <= limit + 1:
+        return ", ".join(names)
+    return f"{', '.join(names[:limit])} and {len(names) - limit:,} more"
+
+
 def with_alias(name: str, alias: str) -> str:
     """Add another name of the same thing, as in `master-1 (etcd0)`, unless it only repeats the first."""
     if alias.casefold() in ("", name.casefold()):

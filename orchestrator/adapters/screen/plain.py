@@ -71,10 +71,11 @@ class PlainReporter:
         self._board.phases = phases
 
     def phase(self, name: str, title: str, hosts: tuple[str, ...]) -> None:
-        """Print the heading of a new phase."""
+        """Print the heading of a new phase, unless it is a phase of the plan in which no host has a step."""
         self._board.start_phase(name, title, hosts)
         self._printed_reasons, self._printed_progress = {}, {}
-        self._print(f"{self._board.heading}: {self._board.title}")
+        if hosts or self._verbose or name not in self._board.phases:
+            self._print(f"{self._board.heading}: {self._board.title}")
 
     def step(self, host: str, step: str, state: str, detail: str = "") -> None:
         """Print the new state of a step on a host."""

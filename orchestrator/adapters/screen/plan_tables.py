@@ -15,17 +15,26 @@ from orchestrator.adapters.screen.layout import (
     print_labelled,
     print_lines,
     print_next_command,
+    print_pairs,
     print_text,
 )
 from orchestrator.core.model.cost import ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan import overview as render
 from orchestrator.core.report.plan import steps as step_words
 from orchestrator.core.report.plan.applications import write_lines
 from orchestrator.core.report.plan.cost import change_heading, change_rows, cost_lines, object_change_lines
 from orchestrator.core.report.plan.settings import differences_by_hosts, settings_heading, settings_lines
+from orchestrator.core.report.plan.summary import (
+    describe_folded,
+    has_usual_phases,
+    plan_headline,
+    summary_lines,
+    warning_lines,
+)
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import one_line, printable
 
@@ -33,18 +42,39 @@ MAX_RULE_WIDTH = 120
 """The maximum width of the horizontal line that marks the point of no return."""
 MIN_STEP_TEXT_WIDTH = 40
 """A step's description is printed beside the host and step names only if this many columns remain for it."""
+_LABEL_STYLES = {"blocker": "bold red", "warning": "yellow", "mismatch": "yellow"}
 _CHANGE_STYLES = {ChangeKind.CREATED: "red", ChangeKind.CHANGED: "yellow", ChangeKind.DELETED: "green"}
 
 
 def print_plan(console: Console, preview: render.PlanPreview) -> None:
     """Print what the plan would do. The summary comes last, so that it stays on the screen."""
     plan = preview.plan
-    next_command = preview.render(preview.next_step) if preview.next_step else ""
-    saving_command = preview.render(preview.saving_step) if preview.saving_step else ""
     shows_steps = preview.shows_steps or bool(preview.verbose)
-    resource_costs = preview.rows if preview.lists_objects else ()
+    shows_details = shows_steps or preview.shows_phases or not has_usual_phases(plan)
+    shows_all = shows_steps or preview.lists_objects
+    if shows_details:
+        _print_details(console, preview, shows_steps=shows_steps)
+    if shows_all:
+        _print_changes(console, preview)
+    notes = [("wrote", preview.runbook)] if preview.runbook else []
+    if shows_details or shows_all:
+        console.print()
+    else:
+        notes.append(("more", describe_folded(plan)))
+    lines = summary_lines(plan, shows_all=shows_all, now_utc=preview.now_utc, notes=tuple(notes))
+    if not shows_details:
+        lines = (*warning_lines(plan), *lines)
+    print_text(console, plan_headline(plan, preview.now_utc), style="bold")
+    console.print()
+    print_pairs(console, lines, _LABEL_STYLES)
+    _print_commands_to_run(console, preview)
+
+
+def _print_details(console: Console, preview: render.PlanPreview, *, shows_steps: bool) -> None:
+    plan = preview.plan
+    snapshot = () if plan.is_edited_rollback else render.snapshot_lines(plan)
     console.print(Text(render.plan_title(plan), style="bold"))
-    print_labelled(console, (*render.subject_lines(plan), *render.consequence_lines(plan, brief=not shows_steps)))
+    print_labelled(console, (*render.subject_lines(plan), *_printable(snapshot), *render.consequence_lines(plan)))
     print_heading(console, "What will happen")
     if shows_steps:
         _print_phases(console, plan, preview.verbose)
@@ -59,14 +89,24 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
     if plan.findings:
         print_heading(console, "What the checks found")
         print_finding_rows(console, plan.findings)
-    shows_cost = preview.lists_objects or shows_steps
-    if plan.cost and shows_cost:
-        _print_cost(console, plan.cost, resource_costs)
+
+
+def _printable(lines: Lines) -> Lines:
+    return tuple((label, printable(text)) for label, text in lines)
+
+
+def _print_changes(console: Console, preview: render.PlanPreview) -> None:
+    plan = preview.plan
+    if plan.cost:
+        _print_cost(console, plan.cost, preview.rows if preview.lists_objects else ())
     if writes := write_lines(plan):
         print_heading(console, "What will change in the restored data, to protect the applications")
-        print_columns(console, [("-", line) for line in writes], indent=2)
-    print_heading(console, render.plan_headline(plan))
-    print_labelled(console, render.summary_lines(plan, names_objects=not shows_cost))
+        print_lines(console, (f"  -  {line}" for line in writes))
+
+
+def _print_commands_to_run(console: Console, preview: render.PlanPreview) -> None:
+    next_command = preview.render(preview.next_step) if preview.next_step else ""
+    saving_command = preview.render(preview.saving_step) if preview.saving_step else ""
     if preview.settings_step and (command := preview.render(preview.settings_step)):
         print_text(console, "The installed versions will not change. To revert them as well:", "")
         print_next_command(console, command, " " * 6)
@@ -85,7 +125,7 @@ def _print_settings(console: Console, plan: Plan, settings: PlannedSettings) -> 
     for hosts, differences in differences_by_hosts(settings).items():
         print_text(console, printable(f"on {render.describe_hosts(plan, hosts)}:"), "  ")
         print_columns(console, [("-", printable(text)) for text in differences], indent=2)
-    print_labelled(console, tuple((label, printable(text)) for label, text in settings_lines(settings)))
+    print_labelled(console, _printable(settings_lines(settings)))
 
 
 def _print_phases(console: Console, plan: Plan, verbose: int) -> None:

@@ -27,7 +27,7 @@ def print_result(console: Console, run: CompletedRun | PlanPreview) -> None:
     if run.evidence and run.plan.restored and run.is_verbose:
         print_evidence(console, run.plan.restored, run.evidence)
     elif run.evidence:
-        _print_stale_objects(console, run.evidence)
+        _print_stale_objects(console, run.evidence, lists_all=run.is_verbose)
     styles = {}
     if run.health and not run.health.is_healthy:
         styles = {"result": "yellow", UNCONFIRMED_LABEL: "yellow", NOT_READY_LABEL: "red", WEBHOOK_LABEL: "red"}
@@ -45,13 +45,13 @@ def print_evidence(console: Console, restored: RestoredState, evidence: Evidence
     for rows in tables:
         print_numbers(console, list(rows))
     print_labelled(console, evidence_lines(evidence))
-    _print_stale_objects(console, evidence)
+    _print_stale_objects(console, evidence, lists_all=True)
     console.print()
 
 
-def _print_stale_objects(console: Console, evidence: Evidence) -> None:
+def _print_stale_objects(console: Console, evidence: Evidence, *, lists_all: bool) -> None:
     for kind in StaleKind:
-        if lines := list(stale_lines(evidence, kind)):
+        if lines := list(stale_lines(evidence, kind, lists_all=lists_all)):
             heading, *commands = lines
             print_text(console, heading, "  ")
             for command in commands:

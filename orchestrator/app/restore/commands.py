@@ -44,7 +44,8 @@ async def preview_restore(request: PreviewRequest, session: Session) -> PlanPrev
         write_plan(preview.plan, request.out)
     if request.runbook:
         await write_runbook(preview.plan, planned.file, request.runbook, request.plan.snapshot.identity, session)
-    return _with_commands(preview, session, request.out)
+    runbook = str(request.runbook) if request.runbook else None
+    return replace(_with_commands(preview, session, request.out), runbook=runbook)
 
 
 async def _with_advice(planned: PlannedRestore, session: Session) -> PlanPreview:

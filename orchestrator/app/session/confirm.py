@@ -20,7 +20,10 @@ from orchestrator.errors import NextStep, NotConfirmedError, suggest_retry
 
 def preview_plan(session: Session, plan: Plan, next_step: NextStep | None = None) -> PlanPreview:
     """Return the plan with as much detail as the operator has asked for."""
-    return PlanPreview(plan, next_step=next_step, verbose=session.verbose, shows_steps=session.shows_steps)
+    now_utc = session.connected.clock.now_utc() if session.connected else None
+    return PlanPreview(
+        plan, next_step=next_step, verbose=session.verbose, shows_steps=session.shows_steps, now_utc=now_utc
+    )
 
 
 async def confirm_plan(
@@ -30,6 +33,7 @@ async def confirm_plan(
     saving: NextStep | None = None,
     *,
     left_out: Sequence[Host] = (),
+    shows_phases: bool = False,
 ) -> None:
     """Print the plan, with every object of ``cost_rows`` by name, and require the cluster's name.
 
@@ -38,7 +42,8 @@ async def confirm_plan(
     """
     with session.reporter.suspended():
         preview = replace(preview_plan(session, plan), rows=cost_rows or (), lists_objects=cost_rows is not None)
-        print_plan(stderr_console(), replace(preview, saving_step=saving, render=session.render))
+        preview = replace(preview, saving_step=saving, shows_phases=shows_phases, render=session.render)
+        print_plan(stderr_console(), preview)
         await confirm_name(plan.inventory.cluster, session.confirm, saving, _undestroyed(session, left_out))
 
 

@@ -60,7 +60,7 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more
     # workers than the plan, or a harsher restart policy.
     if not loaded.is_ours or disrupts_more(loaded.plan.inventory, plan.inventory):
-        await confirm_plan(session, plan)
+        await confirm_plan(session, plan, shows_phases=True)
     attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
     attempt = replace(attempt, extension=extension_for(plan))
     try:

@@ -36,13 +36,13 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     phases = tuple(_reduce_phase(phase, gone, masters) for phase in plan.phases)
     facts = tuple(fact for fact in plan.facts if fact.host not in gone)
     new_warnings = left_out_warnings(inventory, plan.strategy, plan.members)
-    lost = (*(text for text in plan.lost if not _is_left_out_warning(text, plan)), *new_warnings)
+    lost = (*(text for text in plan.lost if not is_left_out_warning(text, plan)), *new_warnings)
     phases = drop_waits_without_quorum(plan.kind, inventory, phases)
     changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
     return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
 
 
-def _is_left_out_warning(text: str, plan: Plan) -> bool:
+def is_left_out_warning(text: str, plan: Plan) -> bool:
     if text in left_out_warnings(plan.inventory, plan.strategy, plan.members):
         return True
     return any(part in text for part in LEFT_OUT_WARNINGS[plan.strategy])

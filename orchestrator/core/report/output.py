@@ -1,6 +1,7 @@
 """What a command returns: one result, from which both its text and its JSON are made."""
 
 from abc import ABC, abstractmethod
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 from orchestrator.errors import OrchestratorError, Render, render_nothing
@@ -8,6 +9,11 @@ from orchestrator.frozen import Document
 
 Lines = tuple[tuple[str, str], ...]
 """Pairs of a label and a text."""
+
+
+def labelled(label: str, texts: Iterable[str]) -> Lines:
+    """Return lines of which only the first has the label."""
+    return tuple(("" if number else label, text) for number, text in enumerate(texts))
 
 
 class Result(ABC):

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.adapters.config.yaml import read_yaml
 from orchestrator.core.inventory.parser import parse_inventory
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.distros import DISTROS
 from tests.sim.commands.site import simulate
 

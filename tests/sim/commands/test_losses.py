@@ -3,7 +3,7 @@
 from orchestrator.core.applications.rollback import may_have_stateful_data
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.core.report.plan.losses import durable_resources
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.objects import pvc, stored, volume
 

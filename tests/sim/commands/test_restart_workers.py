@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from tests.sim.commands.site import simulate
 from tests.sim.probes import PROBES
 

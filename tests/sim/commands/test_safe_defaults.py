@@ -7,7 +7,7 @@ import pytest
 
 from orchestrator.core.leaders.cloudnative_pg import FENCE_ANNOTATION
 from orchestrator.core.model.plan import parse_plan
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError, UsageError
 from tests.sim.commands.shop import Shop, begin_work, cron_job, finish_work, hide_servers, key_of, unix_time

@@ -1,14 +1,13 @@
-"""Sentences about what a restore does to the applications, and about what it changes to protect them."""
+"""Sentences about each edit that protects the applications, and about what the operator must check or release."""
 
 import json
-from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
-from orchestrator.core.health.waiting import awaiting_jobs, unreleased_leaders, unreleased_writes
-from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_commands, leader_effects
+from orchestrator.core.health.waiting import unreleased_leaders, unreleased_writes
+from orchestrator.core.leaders.wording import leader_commands, leader_effects
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -18,19 +17,21 @@ from orchestrator.core.model.applications import (
     WriteKind,
     describe_subject,
 )
-from orchestrator.core.model.leaders import LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.disks import describe_correction, disk_advice
+from orchestrator.core.report.plan.effects import describe_effects, describe_worst
 from orchestrator.core.report.plan.placement import placement_lines
+from orchestrator.core.report.plan.protection import gap_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
-from orchestrator.core.text import join_names, pluralize, printable, shell_line
+from orchestrator.core.text import printable, shell_line
 from orchestrator.core.times import to_unix_time
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 
-MAX_SHOWN_EFFECTS = 10
-_MINOR = (EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
+Release = tuple[str, str]
+"""A sentence, and the command that it announces."""
+_FROM_PLAN = " (from the plan)"
 _TO_CHECK = (
     EffectKind.REPLICATED_DATA,
     EffectKind.RUNS_TWICE,
@@ -86,82 +87,10 @@ def effect_lines(plan: Plan) -> tuple[str, ...]:
     """Return every effect, every protective write, and what is unknown."""
     if plan.applications is None:
         return ()
-    lines = [*_describe_effects(plan.applications.effects), *plan.applications.unknown]
+    lines = [*describe_effects(plan.applications.effects), *plan.applications.unknown]
     lines += placement_lines(plan)
-    lines += [f"protection: {line}" for line in (*write_lines(plan), *_gap_lines(plan))]
+    lines += [f"protection: {line}" for line in (*write_lines(plan), *gap_lines(plan))]
     return tuple(map(printable, lines))
-
-
-def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
-    """Return the plan's summary of the applications, with the worst effects or with all."""
-    applications = plan.applications
-    if applications is None:
-        return ()
-    shown = applications.effects if shows_all else _worst(applications.effects)
-    texts = _describe_effects(shown)
-    if hidden_count := len(applications.effects) - len(shown):
-        texts.append(f"and {hidden_count:,} more, which --diff lists")
-    texts += applications.unknown
-    if not plan.restores_snapshot:
-        return (
-            ("applications", "the pods from before the restore will replace the newer ones"),
-            *(("", text) for text in texts),
-        )
-    lines = [("applications", _headline(applications)), *(("", text) for text in texts)]
-    lines += [("" if number else "placement", text) for number, text in enumerate(placement_lines(plan))]
-    protection = _gap_lines(plan)
-    if jobs := awaiting_jobs(plan, None):
-        protection.insert(0, f"will suspend these Jobs, which you must then resume or delete: {join_names(jobs)}")
-    if count := len(write_lines(plan)):
-        protection.insert(0, f"will make {pluralize(count, 'change')}, listed above")
-    lines += [("" if number else "protection", text) for number, text in enumerate(protection)]
-    return tuple(lines)
-
-
-def _headline(applications: Applications) -> str:
-    if not (applications.effects or applications.unaffected):
-        return "the workloads were not examined" if applications.unknown else "the snapshot has no workloads"
-    counts = f"{_count_affected(applications):,} affected, {applications.unaffected:,} unaffected"
-    return f"{counts}, as far as is known" if applications.unknown else counts
-
-
-def _count_affected(applications: Applications) -> int:
-    """Count leaders separately, because one effect may list several, or only report that they are unchanged."""
-    subjects = {effect.subject for effect in applications.effects if effect.kind not in EFFECT_KINDS.values()}
-    for leader in applications.leaders or ():
-        if leader.state is not LeaderState.UNCHANGED or leader.action is LeaderAction.FENCED:
-            subjects.add(leader.subject)
-    return len(subjects)
-
-
-def _worst(effects: Sequence[Effect]) -> list[Effect]:
-    """Take one effect of each kind before a second of any, so that fifty Jobs do not hide one database."""
-    seen: Counter[EffectKind] = Counter()
-    turns = []
-    for index, effect in enumerate(effects):
-        turns.append((effect.kind in _MINOR, seen[effect.kind], index))
-        seen[effect.kind] += 1
-    chosen = {index for _, _, index in sorted(turns)[:MAX_SHOWN_EFFECTS]}
-    chosen.update(index for index, effect in enumerate(effects) if effect.kind in EFFECT_KINDS.values())
-    return [effects[index] for index in sorted(chosen)]
-
-
-def _describe_effects(effects: Sequence[Effect]) -> list[str]:
-    """Return one line for each object, in the place of its worst effect."""
-    grouped: dict[str, list[str]] = {}
-    for effect in effects:
-        text = f"{effect.what} (because of --no-protect)" if effect.is_preventable else effect.what
-        grouped.setdefault(describe_subject(effect.subject), []).append(text)
-    return [f"{subject}: {'; '.join(texts)}" for subject, texts in grouped.items()]
-
-
-def _gap_lines(plan: Plan) -> list[str]:
-    if plan.protection is None:
-        return []
-    lines = [f"cannot protect {gap}" for gap in plan.protection.gaps]
-    if plan.protection.is_reduced:
-        lines.append("--no-protect leaves Jobs, CronJobs and fences out of this plan; add it to any suggested command")
-    return lines
 
 
 def write_lines(plan: Plan) -> tuple[str, ...]:
@@ -205,34 +134,50 @@ def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:
     return {subject: "; ".join(texts) for subject, texts in grouped.items()}
 
 
-def check_lines(plan: Plan, listed: Collection[str] = (), served: ApiCheckResult | None = None) -> Lines:
-    """Return one line per object to check, except for the ``listed`` objects, which already have a line."""
+def check_lines(
+    plan: Plan, listed: Collection[str] = (), served: ApiCheckResult | None = None, *, lists_all: bool = False
+) -> Lines:
+    """Return the objects to check, except for the ``listed`` objects, which already have a line."""
     effects = [effect for effect in effects_to_check(plan, served) if effect.subject not in listed]
     # Soon nothing else records whose data an orphaned disk holds.
-    shown = [effect for effect in effects if effect.kind is EffectKind.DISK_ORPHANED]
-    shown += _worst([effect for effect in effects if effect.kind is not EffectKind.DISK_ORPHANED])
-    texts = [f"{subject} (from the plan): {what}" for subject, what in effects_by_subject(shown).items()]
-    if len(effects) > len(shown):
-        texts.append(f"and {len(effects) - len(shown):,} more, which the report lists")
+    uncut = [effect for effect in effects if lists_all or effect.kind is EffectKind.DISK_ORPHANED]
+    others = [effect for effect in effects if not lists_all and effect.kind is not EffectKind.DISK_ORPHANED]
+    texts = [*describe_effects(uncut, _FROM_PLAN), *describe_worst(others, _FROM_PLAN, usual_count=1)]
     if plan.applications and plan.applications.may_lack_workers:
         texts.append(UNSEEN_WORKERS)
     return tuple(("check", text) for text in texts)
 
 
-def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[tuple[str, str], ...]:
+def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[Release, ...]:
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
-    releases = list(leader_commands(unreleased_leaders(plan, health), health.reset_delays if health else ()))
-    releases += disk_advice(plan.applications or Applications(), health)
+    releases = urgent_releases(plan, health)
     if plan.restores_snapshot:
-        # The screen has room for only a few, and a cluster may have dozens of skipped runs.
-        writes = sorted(unreleased_writes(plan, health), key=lambda write: not write.awaits_operator)
-        for write in writes:
-            if write.kind is WriteKind.SUSPEND_JOB:
-                releases += suspended_job_commands(write)
-            elif release := _release(write):
-                releases.append(release)
+        releases += write_releases(held_writes(plan, health))
         releases += recreation_advice(plan.applications or Applications())
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
+
+
+def urgent_releases(plan: Plan, health: ApplicationHealth | None) -> list[Release]:
+    """Return the commands for databases and disks, which may be down until the operator acts."""
+    releases = list(leader_commands(unreleased_leaders(plan, health), health.reset_delays if health else ()))
+    releases += disk_advice(plan.applications or Applications(), health)
+    return releases
+
+
+def held_writes(plan: Plan, health: ApplicationHealth | None) -> list[ProtectiveWrite]:
+    """Return the writes that leave a command to the operator. Those that the run waits for come first."""
+    writes = [write for write in unreleased_writes(plan, health) if write_releases([write])]
+    return sorted(writes, key=lambda write: not write.awaits_operator)
+
+
+def write_releases(writes: Iterable[ProtectiveWrite]) -> list[Release]:
+    releases: list[Release] = []
+    for write in writes:
+        if write.kind is WriteKind.SUSPEND_JOB:
+            releases += suspended_job_commands(write)
+        elif release := _release(write):
+            releases.append(release)
+    return releases
 
 
 def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...]:

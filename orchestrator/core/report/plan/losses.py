@@ -3,6 +3,8 @@
 The input is the restore's cost, which lists the Kubernetes objects that have changed since the snapshot.
 """
 
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.model.cost import ATTACHMENTS, VOLUMES, ChangeKind, Cost, ResourceCost
@@ -29,6 +31,11 @@ _CHANGE_LABELS = {
     ChangeKind.CHANGED: "will be reverted",
     ChangeKind.DELETED: "will be recreated",
 }
+_CHANGE_VERBS = {ChangeKind.CREATED: "deletes", ChangeKind.CHANGED: "reverts", ChangeKind.DELETED: "recreates"}
+_MAX_NAMED = 2
+# A plan stores its losses as sentences. Any other than these two parts of the usual one is shown as it is.
+_AFTER_REVISION = re.compile(r"^everything written after revision \d+")
+_REVISION_COUNT = re.compile(r": [\d,]+ revisions?$")
 MAX_RETURNING = 2
 """The maximum number of resources whose deleted objects the summary lists. The restore recreates these objects."""
 
@@ -42,16 +49,14 @@ class LossSummary:
         changed: The number of objects changed since the snapshot, without events and leases.
         deleted: The number of objects deleted since the snapshot, without events and leases.
         ephemeral: The number of changes to events and leases, which Kubernetes recreates anyway.
-        worst: Descriptions of the worst losses.
-        returning: Descriptions of the deleted objects that the restore recreates.
+        worst: The worst losses, followed by the deleted objects that the restore recreates.
     """
 
     created: int
     changed: int
     deleted: int
     ephemeral: int
-    worst: tuple[str, ...]
-    returning: tuple[str, ...]
+    worst: tuple[tuple[ResourceCost, ChangeKind], ...]
 
 
 def durable_resources(cost: Cost) -> tuple[ResourceCost, ...]:
@@ -74,14 +79,12 @@ def summarize_losses(cost: Cost) -> LossSummary:
         for change in (ChangeKind.CREATED, ChangeKind.CHANGED)
         if row.changes(change).total
     ]
-    worst = [_describe_changes(row, change) for row, change in sorted(lost, key=_worst_first)]
+    worst = sorted(lost, key=_worst_first)[:MAX_WORST_LOSSES]
     deletions = sorted(
         (row for row in named if row.changes(ChangeKind.DELETED).total), key=lambda row: row.resource != _NAMESPACES
     )
-    returning = [_describe_changes(row, ChangeKind.DELETED) for row in deletions]
-    return LossSummary(
-        created, changed, deleted, ephemeral, tuple(worst[:MAX_WORST_LOSSES]), tuple(returning[:MAX_RETURNING])
-    )
+    worst += [(row, ChangeKind.DELETED) for row in deletions[:MAX_RETURNING]]
+    return LossSummary(created, changed, deleted, ephemeral, tuple(worst))
 
 
 def _worst_first(loss: tuple[ResourceCost, ChangeKind]) -> tuple[int, bool, int, str]:
@@ -122,10 +125,52 @@ def format_loss_counts(cost: Cost) -> str:
     )
 
 
-def describe_losses(plan: Plan, *, names_objects: bool = True) -> tuple[str, ...]:
-    """Return lines that describe everything that is lost if the plan runs. The plan and the report both show them."""
-    if plan.cost is None or (plan.replay and not plan.cost.compared_with):  # the WAL shows what is lost
+def _has_counts(plan: Plan) -> bool:
+    """If a replay was not compared with the live objects, the WAL shows what is lost."""
+    return plan.cost is not None and bool(plan.cost.compared_with or not plan.replay)
+
+
+def describe_losses(plan: Plan) -> tuple[str, ...]:
+    """Return lines that describe everything that is lost if the plan runs, for the report."""
+    if plan.cost is None or not _has_counts(plan):
         return plan.lost
+    worst = [_describe_changes(row, change) for row, change in summarize_losses(plan.cost).worst]
+    return (*plan.lost, format_loss_counts(plan.cost), *worst)
+
+
+def describe_briefly(plan: Plan, losses: Sequence[str], since: str | None) -> list[str]:
+    """Shorten the plan's ``losses`` for its summary. The time ``since`` replaces the snapshot's revision."""
+    texts = list(losses)
+    if texts and since:
+        texts[0] = _AFTER_REVISION.sub(f"everything since {since}", texts[0])
+    if plan.cost is None or not _has_counts(plan):
+        return texts
     summary = summarize_losses(plan.cost)
-    names = (*summary.worst, *summary.returning) if names_objects else ()
-    return (*plan.lost, format_loss_counts(plan.cost), *names)
+    is_counted = plan.cost.compared_with and plan.cost.one_history
+    if is_counted and texts and _REVISION_COUNT.search(texts[0]):
+        counts = f"{pluralize(summary.created, 'object')} deleted, {summary.changed:,} reverted"
+        texts[0] = _REVISION_COUNT.sub(f": {counts}, {summary.deleted:,} recreated", texts[0])
+    else:
+        texts.append(format_loss_counts(plan.cost))
+    if summary.worst:
+        texts.append(_name_worst(summary))
+    return texts
+
+
+def _name_worst(summary: LossSummary) -> str:
+    """Return a sentence such as `deletes secret shop/key, 13 configmaps such as shop/cart; reverts role shop/ci`."""
+    clauses = []
+    for change, verb in _CHANGE_VERBS.items():
+        if phrases := [_name_objects(row, change) for row, its_change in summary.worst if its_change is change]:
+            clauses.append(f"{verb} {', '.join(phrases)}")
+    return "; ".join(clauses)
+
+
+def _name_objects(row: ResourceCost, change: ChangeKind) -> str:
+    changes = row.changes(change)
+    resource = agree(changes.total, singular_resource(row.resource), row.resource)
+    if changes.total == len(changes.names) <= _MAX_NAMED:
+        return f"{resource} {' and '.join(changes.names)}"
+    if changes.names:
+        return f"{changes.total:,} {resource} such as {changes.names[0]}"
+    return f"{changes.total:,} {resource}"

@@ -1,4 +1,4 @@
-"""Lines and phrases that describe a plan to the operator. `adapters/screen` draws the lines.
+"""Lines and phrases that describe a plan in detail. `summary` has the short form, and `adapters/screen` draws both.
 
 Everything shown is derived from the plan itself, so the description matches what will run. The old data is the etcd
 data from before the run, which each master renames and keeps.
@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
-from orchestrator.core.model.applications import holds_back_jobs
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, describe_additions
@@ -22,10 +21,6 @@ from orchestrator.core.report.documents import (
     PlanDocument,
 )
 from orchestrator.core.report.output import Lines, Suggesting
-from orchestrator.core.report.plan.applications import application_lines
-from orchestrator.core.report.plan.cost import cloud_lines, cost_warnings
-from orchestrator.core.report.plan.losses import describe_losses
-from orchestrator.core.report.plan.parking import planned_lines
 from orchestrator.core.report.plan.settings import version_lines
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.choices import restore_choices
@@ -72,18 +67,6 @@ _TITLES = {
     PlanKind.UNLOCK: "Unlock the masters of",
 }
 """The title for each kind of plan. The cluster's name is appended to it."""
-_EDITED_ROLLBACK = (
-    "an edited copy of the data from before the restore will be restored, to protect disks, primaries or PVs; "
-    "the set-aside data will stay untouched"
-)
-_RAISED_ROLLBACK = (
-    "a copy of the data from before the restore will be restored with a raised revision, which every watch notices; "
-    "if it cannot be prepared, that data is moved back, and every container restarts"
-)
-_JOBS_ROLLBACK = (
-    "an edited copy of the data from before the restore will be restored, so that Jobs do not repeat their work; "
-    "if it cannot be prepared, that data is moved back, and they may"
-)
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
@@ -112,39 +95,6 @@ def _describe_workers(plan: Plan) -> str:
     return names or "none in the inventory"
 
 
-def summary_lines(plan: Plan, *, names_objects: bool = True) -> Lines:
-    """Return what the operator decides on: the snapshot, the loss, the outage, the reboots and how to undo it."""
-    if plan.is_edited_rollback:
-        lines = [("method", _rollback_method(plan))]
-    else:
-        lines = [*cost_warnings(plan), *snapshot_lines(plan), *_rebuild_lines(plan)]
-    losses = describe_losses(plan, names_objects=names_objects)
-    lines += [("" if number else "lost", text) for number, text in enumerate(losses)]
-    lines += application_lines(plan, shows_all=not names_objects)
-    lines += planned_lines(plan, shows_all=not names_objects)
-    lines += [("" if number else "cloud", text) for number, text in enumerate(cloud_lines(plan))]
-    if plan.parking and plan.parking.has_later_writes:
-        lines.append(
-            ("may write", "the Nodes, pods, Jobs, PVs and disks that change after this plan; the result lists them")
-        )
-    total = format_duration(plan.estimate.total_s)
-    if plan.estimate.outage_s:
-        outage = format_duration(plan.estimate.outage_s)
-        lines.append(("downtime", f"control plane outage of about {outage}; the run will take about {total}"))
-    else:
-        lines.append(("time", f"about {total}"))
-    if plan.estimate.pods_s:
-        lines.append(("", f"pods may take up to {format_duration(plan.estimate.pods_s)} of that outage to stop"))
-    lines += _reboot_lines(plan)
-    lines += _stopped_pod_lines(plan)
-    lines += long_restart_lines(plan, stops_pods=stops_workers_pods(plan))
-    if plan.kind is PlanKind.RESTORE and (phase := point_of_no_return(plan)):
-        lines.append(("undo", _describe_undo(plan, phase)))
-    if plan.wal_hint:
-        lines.append(("instead", plan.wal_hint))
-    return tuple((label, printable(value)) for label, value in lines)
-
-
 def snapshot_lines(plan: Plan) -> Lines:
     if not (snapshot := plan.original_snapshot):
         return ()
@@ -170,49 +120,26 @@ def _upload_lines(plan: Plan) -> Lines:
     )
 
 
-def _rebuild_lines(plan: Plan) -> Lines:
-    if plan.rebuild is None or plan.is_undo:
-        return ()
-    changes = plan.rebuild.move.summary if plan.rebuild.move else ()
-    machines = [("" if number else "machines", text) for number, text in enumerate(changes)]
-    if not plan.rebuilt_hosts:
-        return (*machines, ("files", "none will be written: every master already has its files"))
-    paths = {*host.paths for host in plan.rebuilt_hosts.values()}
-    directories = sorted({"/".join(path.split("/")[:3]) for path in paths})
-    origin = f"as saved at {plan.rebuild.taken_at_utc}"
-    if plan.rebuild.is_derived:
-        origin = "from your copy of pki and from the snapshot"
-    return (
-        *machines,
-        ("files", f"for {join_names(list(plan.rebuilt_hosts))}, {origin}"),
-        ("", f"{pluralize(len(paths), 'path')} will be written as root in {', '.join(directories)}"),
-    )
+def snapshot_time_utc(plan: Plan) -> str | None:
+    """Date the snapshot by its last Lease renewal, because a file's own date changes when it is copied."""
+    if plan.cost and plan.cost.snapshot_clock_utc:
+        return f"{plan.cost.snapshot_clock_utc[:19]}Z"
+    return None
 
 
 def _describe_age(plan: Plan) -> str:
-    """Date the snapshot by its last Lease renewal, because a file's own date changes when it is copied."""
-    if not (plan.cost and plan.cost.snapshot_clock_utc):
+    taken_utc = snapshot_time_utc(plan)
+    if taken_utc is None:
         return "unknown: the snapshot has no Lease to take the time from"
-    taken_utc = f"{plan.cost.snapshot_clock_utc[:19]}Z"
     age_s = to_unix_time(plan.made_at_utc) - to_unix_time(taken_utc)
     age = f"{format_age(age_s)} when planned" if age_s >= 0 else "ahead of this laptop's clock"
     return f"{age}; taken at about {taken_utc}"
 
 
-def _describe_undo(plan: Plan, no_return: Phase) -> str:
-    if plan.undoes:
-        abort = "`abort` only until a service is stopped"
-    else:
-        abort = f"`abort` before {phase_number(plan, no_return)}"
-    if plan.had_quorum:
-        return f"{abort}; after that, `rollback` reverts to the data from before the restore"
-    return f"{abort}; after that, `rollback` needs an override, because etcd currently has no quorum"
-
-
 def identity_lines(plan: Plan) -> Lines:
     """Return the lines that identify the run, the plan and the snapshot, and say how the restore will be verified."""
     lines = [
-        ("run", f"{plan.run}, {_describe_relation(plan)}" if plan.undoes else plan.run),
+        ("run", f"{plan.run}, {describe_relation(plan)}" if plan.undoes else plan.run),
         ("plan", f"{plan.sha256[:12]}, created at {plan.made_at_utc} by {plan.made_by}"),
     ]
     if plan.rebuild and not plan.is_undo:
@@ -233,7 +160,7 @@ def identity_lines(plan: Plan) -> Lines:
     return tuple((label, printable(value)) for label, value in lines)
 
 
-def _describe_relation(plan: Plan) -> str:
+def describe_relation(plan: Plan) -> str:
     if undoes_put_back(plan):
         return f"rollback of run {plan.undoes}"
     return f"{plan.kind} of run {plan.undoes}" if plan.is_undo else f"taking over from run {plan.undoes}"
@@ -333,20 +260,19 @@ def describe_set_aside(plan: Plan) -> str:
     return f"the data from before the {plan.kind}, in {places}"
 
 
-def consequence_lines(plan: Plan, *, brief: bool = False) -> Lines:
-    """Return the lines that say what is not restored, what must be restarted, and where the old data is kept.
-
-    With ``brief``, the explanations are omitted, and so are volumes if there are none.
-    """
+def consequence_lines(plan: Plan) -> Lines:
+    """Return the lines that say what is not restored, what must be restarted, and where the old data is kept."""
     lines = list[tuple[str, str]]()
     if plan.kind is PlanKind.RESTORE:
-        if not brief or plan.volumes or plan.inventory.policies.volumes is not Volumes.NONE:
-            lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan)]
-        lines += [] if brief else [("", BACKUP_SCOPE_NOTE)]
-        lines += [("restarts", _describe_restarts(plan))]
-        lines += [] if brief or plan.bump else [("", NO_BUMP_NOTE)]
+        lines += [("volumes", _describe_volume_policy(plan)), *_volume_lines(plan), ("", BACKUP_SCOPE_NOTE)]
+        lines.append(("restarts", describe_restarts(plan)))
+        if not plan.bump:
+            lines.append(("", NO_BUMP_NOTE))
+    if plan.parking and plan.parking.has_later_writes:
+        later = "the Nodes, pods, Jobs, PVs and disks that change after this plan; the result lists them"
+        lines.append(("may write", later))
     if set_aside := describe_set_aside(plan):
-        size = "" if brief or not plan.estimate.kept_bytes else f" ({format_size(plan.estimate.kept_bytes)})"
+        size = f" ({format_size(plan.estimate.kept_bytes)})" if plan.estimate.kept_bytes else ""
         lines.append(("set aside", f"{set_aside}{size}"))
     return tuple((label, printable(text)) for label, text in lines)
 
@@ -391,49 +317,20 @@ def reboots_workers(plan: Plan) -> bool:
     return phase is not None and any(isinstance(step.act, Reboot) for step in phase.steps)
 
 
-def _reboot_lines(plan: Plan) -> Lines:
-    """Return lines that warn if the run reboots workers. With a revision bump, they also suggest a gentler policy."""
-    phase = plan.phase(PhaseName.WORKERS)
-    if plan.snapshot and phase and any(map(_restarts_containers, phase.steps)):
-        return (("reboots", "none, but every container on the workers will restart"),)
-    if phase is None or not reboots_workers(plan):
-        return (("reboots", "none"),) if plan.snapshot else ()
-    workers = pluralize(len(restarted_workers(plan)), "worker")
-    warning = ("reboots", f"{workers}, without a drain, {phase.batch} at a time: their pods will stop")
-    gentler = "this restore does not need a reboot: `policies.workers.restart: services` is enough"
-    return (warning, ("", gentler)) if plan.bump else (warning,)
-
-
-def _stopped_pod_lines(plan: Plan) -> Lines:
-    """Say what `restart-workers` does to the pods. A restore lists the affected applications instead."""
-    phase = plan.phase(PhaseName.WORKERS)
-    if plan.kind is not PlanKind.WORKERS or phase is None or not phase.steps:
-        return ()
-    sentences = []
-    if stops_workers_pods(plan):
-        batch = pluralize(phase.batch, "worker")
-        sentences.append(f"EVERY pod will stop, on {batch} at a time: also databases, and all replicas that are there")
-        sentences.append("nothing is drained, and PodDisruptionBudgets are not obeyed")
-    if plan.steps_named(StepName.WORKERS_PODS):
-        sentences.append("on the masters, every container that is older than etcd will stop")
-    first, *others = sentences or ["will keep running: only kubelet restarts"]
-    return (("pods", first), *(("", text) for text in others))
-
-
 def stops_pods(step: Step) -> bool:
     """Return whether this restart of a worker stops all of its pods."""
-    return isinstance(step.act, Reboot) or _restarts_containers(step)
+    return isinstance(step.act, Reboot) or restarts_containers(step)
 
 
 def stops_workers_pods(plan: Plan) -> bool:
     return any(map(stops_pods, plan.steps_in(PhaseName.WORKERS)))
 
 
-def _restarts_if_needed(step: Step) -> bool:
+def restarts_if_needed(step: Step) -> bool:
     return isinstance(step.act, Script) and "if_needed" in step.act.values
 
 
-def _restarts_containers(step: Step) -> bool:
+def restarts_containers(step: Step) -> bool:
     if not isinstance(step.act, Script):
         return False
     values = step.act.values
@@ -442,7 +339,7 @@ def _restarts_containers(step: Step) -> bool:
     return restarts_runtime or bool(values.get("pods"))
 
 
-def _describe_restarts(plan: Plan) -> str:
+def describe_restarts(plan: Plan) -> str:
     """Say what the run restarts, and what the operator must restart.
 
     Without a revision bump, every client that watches the cluster must be restarted. Source: etcd documentation,
@@ -458,34 +355,6 @@ def _describe_restarts(plan: Plan) -> str:
     return f"{ours}. Restart other clients that watch the API, such as GitOps tools, or they will miss changes"
 
 
-def plan_headline(plan: Plan) -> str:
-    """Return the heading of the summary, such as `Plan: 3 members to restore, 2 workers to restart.`."""
-    phase = plan.phase(PhaseName.WORKERS)
-    parts = [f"{pluralize(len(plan.masters), 'member')} to restore"] if plan.snapshot else []
-    if plan.undoes:
-        parts.append(_describe_relation(plan))
-    if plan.kind is PlanKind.JOIN:
-        parts.append("1 member to join")
-    elif plan.kind is PlanKind.SCHEDULE:
-        parts.append("timers to write" if sets_timers(plan) else "timers to remove")
-    elif plan.kind is PlanKind.PUT_BACK:
-        parts.append("files to write")
-    elif phase or not plan.undoes:
-        parts.append(f"{pluralize(len(restarted_workers(plan)), 'worker')} to {_restart_verb(plan)}")
-    parts += [f"{format_size(plan.estimate.upload_bytes)} to send"] if plan.estimate.upload_bytes else []
-    return f"Plan: {', '.join(parts)}."
-
-
-def _restart_verb(plan: Plan) -> str:
-    if reboots_workers(plan):
-        return "reboot"
-    if any(map(_restarts_if_needed, plan.steps_in(PhaseName.WORKERS))):
-        return "restart if needed"
-    if plan.kind is PlanKind.WORKERS and stops_workers_pods(plan):
-        return "restart, with all pods"
-    return "restart"
-
-
 @dataclass(frozen=True)
 class PlanPreview(Suggesting):
     """A plan that is shown but not executed.
@@ -496,7 +365,10 @@ class PlanPreview(Suggesting):
         saving_step: The same restore with `--at end`, if that is recommended.
         verbose: With 1, the text has every command that the hosts would run. With 2, it also has the scripts.
         shows_steps: Whether the text has the steps of each phase. It always has them with ``verbose``.
-        lists_objects: Whether the text lists every object of ``rows`` instead of a summary.
+        shows_phases: Whether the text has the titles of the phases, even if they are the usual ones.
+        lists_objects: Whether the text lists every object of ``rows``, and every effect.
+        now_utc: When the plan is shown, which may be long after it was made.
+        runbook: The page that was written for the plan.
     """
 
     plan: Plan
@@ -504,7 +376,10 @@ class PlanPreview(Suggesting):
     next_step: NextStep | None = None
     verbose: int = 0
     shows_steps: bool = False
+    shows_phases: bool = False
     lists_objects: bool = False
+    now_utc: str | None = None
+    runbook: str | None = None
     saving_step: NextStep | None = None
 
     @property
@@ -531,12 +406,6 @@ class PlanPreview(Suggesting):
             expected=expected_state(plan),
             plan=plan,
         )
-
-
-def _rollback_method(plan: Plan) -> str:
-    if not plan.is_optional_copy:
-        return _EDITED_ROLLBACK
-    return _JOBS_ROLLBACK if holds_back_jobs(plan.protective_writes) else _RAISED_ROLLBACK
 
 
 def expected_state(plan: Plan) -> ExpectedState | None:

@@ -6,26 +6,26 @@ from collections.abc import Sequence
 from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.documents import ParkedPodEntry
-from orchestrator.core.report.output import Lines
+from orchestrator.core.report.output import Lines, labelled
 from orchestrator.core.runs.parked_pods import left_parked, planned_pods
 from orchestrator.core.runs.result import StillParked
-from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, printable, shell_line
+from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, name_first, printable, shell_line
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
 def planned_lines(plan: Plan, *, shows_all: bool) -> Lines:
-    """Return what the plan says about the pods that it parks."""
-    lines = list(_parked_lines(planned_pods(plan), shows_all=shows_all))
+    """Return what the plan says about the pods that it parks. Those that the run releases need ``shows_all``."""
+    lines = list(labelled("parked", map(describe_parking, planned_pods(plan)))) if shows_all else []
     if plan.parking and plan.parking.unscheduled:
         names = join_names(plan.parking.unscheduled)
         risk = "they may take a parked pod's resources on its Node, and kubelet would then reject the parked pod"
-        lines.append(("", f"warning: the snapshot has unscheduled pods ({names}); {risk}"))
+        lines.append(("warning", f"the snapshot has unscheduled pods ({names}); {risk}"))
     if left := [entry.pod.name for entry in left_parked(plan)]:
         lines.append(("parked", f"{join_names(left)} will stay Pending; the result will list the release commands"))
     return tuple(lines)
 
 
-def released_lines(plan: Plan, parked: Sequence[StillParked]) -> Lines:
+def released_lines(plan: Plan, parked: Sequence[StillParked], *, is_verbose: bool) -> Lines:
     """Advise recreating the released pods, because a pod's scheduler name is immutable."""
     waiting = {entry.pod.uid for entry in parked}
     bound = [pod for pod in planned_pods(plan) if pod.node]
@@ -33,21 +33,13 @@ def released_lines(plan: Plan, parked: Sequence[StillParked]) -> Lines:
     if not names:
         return ()
     advice = f"recreate {agree(len(names), 'this pod', 'these pods')} when convenient"
+    if not is_verbose:
+        return (("released", f"{name_first(names)}: {advice}"),)
     reason = f"a released pod keeps the scheduler name {SCHEDULER}, so a copy that Velero restores would stay Pending"
     return (
         ("released", f"{join_names(names)}: {advice}; {reason}"),
         ("", ShellLine(f"kubectl get pods -A --field-selector spec.schedulerName={SCHEDULER}")),
     )
-
-
-def _parked_lines(pods: Sequence[ParkedPod], *, shows_all: bool) -> Lines:
-    if not pods:
-        return ()
-    if shows_all:
-        return tuple(("" if number else "parked", describe_parking(pod)) for number, pod in enumerate(pods))
-    names = join_names([pod.name for pod in pods])
-    each = agree(len(pods), "it", "each")
-    return (("parked", f"{names}: {each} will stay Pending until its replacement pod has terminated"),)
 
 
 def describe_parking(pod: ParkedPod) -> str:

@@ -1,9 +1,14 @@
 """The lines of a plan and a result that say how the settings relate to the snapshot's."""
 
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.settings import Aspect, Difference, Origin, PlannedSettings
-from orchestrator.core.report.output import Lines
+from orchestrator.core.model.step_name import StepName
+from orchestrator.core.report.output import Lines, labelled
 from orchestrator.core.settings.describe import ORIGIN_PHRASES, describe_difference
 from orchestrator.core.text import join_names
+
+MAX_BRIEF_DIFFERENCES = 2
 
 
 def settings_heading(settings: PlannedSettings) -> str:
@@ -75,3 +80,38 @@ def version_lines(settings: PlannedSettings | None) -> Lines:
     else:
         text = f"{serving}, as in the snapshot"
     return (("Kubernetes", text),)
+
+
+def changed_version_lines(settings: PlannedSettings | None) -> Lines:
+    """Return `version_lines`, unless the version is that of the snapshot anyway."""
+    if settings is None:
+        return ()
+    is_same = settings.serving_versions == settings.snapshot_versions and not settings.versions_differ
+    return () if is_same and not settings.manifests else version_lines(settings)
+
+
+def brief_settings_lines(settings: PlannedSettings | None) -> Lines:
+    """Return the first few differences, for a plan's summary."""
+    if settings is None:
+        return ()
+    texts = []
+    for hosts, differences in differences_by_hosts(settings).items():
+        texts += [f"{join_names(hosts)}: {difference}" for difference in differences]
+    if len(texts) > MAX_BRIEF_DIFFERENCES + 1:
+        texts[MAX_BRIEF_DIFFERENCES:] = [f"and {len(texts) - MAX_BRIEF_DIFFERENCES:,} more differences"]
+    if settings.versions_differ and settings.manual_change:
+        texts.append(f"to revert them: {settings.manual_change}")
+    if not settings.are_compared:
+        texts.append("unknown whether the control plane's flags and files differ from the snapshot's")
+    return (*changed_version_lines(settings), *labelled("settings", texts))
+
+
+def manifest_lines(plan: Plan) -> Lines:
+    """List the manifests that a restore with `--with-settings`, or its undo, replaces."""
+    hosts_by_files: dict[str, list[str]] = {}
+    for step in plan.steps_named(StepName.COMMIT_MANIFESTS):
+        if isinstance(step.act, Script):
+            hosts_by_files.setdefault(", ".join(step.act.values["files"]), []).append(step.host)
+    state = "from before the restore" if plan.is_undo else "of the snapshot"
+    texts = [f"{join_names(hosts)} will get the {files} {state}" for files, hosts in hosts_by_files.items()]
+    return labelled("manifests", texts)

@@ -19,9 +19,8 @@ from orchestrator.core.model.packed_plan import print_whole_plan
 from orchestrator.core.model.plan import Evaluator, Order, Pause, Phase, Plan, Push, Reboot, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.report.plan.applications import release_lines
-from orchestrator.core.report.plan.cost import cloud_lines
-from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.overview import phase_heading
+from orchestrator.core.report.plan.summary import plan_headline, summary_lines, warning_lines
 from orchestrator.core.report.runbook.files import (
     BEGIN_MARKER,
     END_MARKER,
@@ -109,7 +108,8 @@ def runbook_markdown(plan: Plan, templates: Mapping[str, str], name: str, saved:
         here=RUNBOOK_MACHINE[0],
         databases=join_names([leader.subject for leader in plan.leaders]),
         releases=release_lines(plan),
-        lost=(*describe_losses(plan), *cloud_lines(plan)),
+        headline=plan_headline(plan),
+        summary=(*warning_lines(plan), *summary_lines(plan, shows_all=True)),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],
         prepare=[_prepare_command(plan, host, name) for host in hosts],
         extract=f"sed -n '/^{BEGIN_MARKER}/,/^{END_MARKER}/p' {shell_line([name])}",

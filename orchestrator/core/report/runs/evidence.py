@@ -9,6 +9,7 @@ from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
 Row = tuple[str, ...]
 """The cells of one table row."""
+MAX_STALE_OBJECTS = 3
 MAX_RESOURCE_ROWS = 20
 """The most resources that get a row of their own in the table of object counts."""
 _UNKNOWN = "-"
@@ -87,7 +88,7 @@ def _difference(row: ResourceEvidence) -> int:
     return max(abs(row.now - row.snapshot), abs((row.before or 0) - row.snapshot))
 
 
-def stale_lines(evidence: Evidence, kind: StaleKind) -> Iterator[str]:
+def stale_lines(evidence: Evidence, kind: StaleKind, *, lists_all: bool) -> Iterator[str]:
     """Yield a heading, and then a command that removes each stale node or each stale API server.
 
     A node or an API server is stale if it has not renewed its lease since the restore. The commands are only shown to
@@ -96,5 +97,8 @@ def stale_lines(evidence: Evidence, kind: StaleKind) -> Iterator[str]:
     stale_objects = [stale for stale in evidence.stale if stale.kind is kind]
     if stale_objects:
         yield _STALE_HEADINGS[kind]
-    for stale in stale_objects:
+    shown = stale_objects if lists_all else stale_objects[:MAX_STALE_OBJECTS]
+    for stale in shown:
         yield f"  {f'on {stale.host}: ' if stale.host else ''}{one_line(stale.command)}"
+    if hidden_count := len(stale_objects) - len(shown):
+        yield f"  and {hidden_count:,} more, which the report lists"

@@ -61,7 +61,9 @@ def describe_webhook(webhook: FailingWebhook) -> str:
     return f"{webhook.name} blocks writes to {resources}: {webhook.reason}"
 
 
-def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = None) -> Lines:
+def health_lines(
+    health: ApplicationHealth, effects: Mapping[str, str] | None = None, *, is_verbose: bool = False
+) -> Lines:
     """Return one line per unhealthy workload or webhook. A workload's line includes its entry in ``effects``."""
 
     def describe(workload: MissingWorkload) -> str:
@@ -76,7 +78,8 @@ def health_lines(health: ApplicationHealth, effects: Mapping[str, str] | None = 
     lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
     lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]
-    lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
+    if is_verbose:
+        lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
     for sentence, command in map(webhook_command, health.failing_webhooks[:MAX_LISTED]):
         lines += [(WEBHOOK_LABEL, sentence), ("", ShellLine(command))]
     return tuple(lines)

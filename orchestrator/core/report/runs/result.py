@@ -7,7 +7,7 @@ from orchestrator.core.backups.cluster_schedule import MissingSchedule
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import fenced_databases
 from orchestrator.core.inventory.declared import Restart
-from orchestrator.core.leaders.wording import first_release_step, leader_commands
+from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -33,18 +33,18 @@ from orchestrator.core.report.plan.overview import (
     sets_timers,
 )
 from orchestrator.core.report.plan.parking import parked_entries, released_lines, still_parked_lines
-from orchestrator.core.report.plan.settings import version_lines
+from orchestrator.core.report.plan.settings import changed_version_lines, version_lines
 from orchestrator.core.report.runs.api_check import api_check_lines
 from orchestrator.core.report.runs.down import DOWN_LABEL, down_lines
 from orchestrator.core.report.runs.evidence import describe_alarms
 from orchestrator.core.report.runs.health import describe_problems, health_lines, investigate, listed_workloads
+from orchestrator.core.report.runs.held_back import held_back_lines
 from orchestrator.core.report.runs.workers import worker_lines
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import (
-    MAX_LISTED,
     ShellLine,
     format_duration,
     group_reasons,
@@ -134,7 +134,7 @@ class CompletedRun(Summary, Suggesting):
         tasks = self.error.tasks if self.error else ()
         following = {task.step.command for task in tasks if task.step}
         lines: list[tuple[str, str]] = []
-        for label, text in self.summary_lines():
+        for label, text in self.summary_lines(lists_all=self.is_verbose):
             if isinstance(text, ShellLine) and text in following:
                 lines.pop()
             else:
@@ -177,24 +177,48 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("etcd alarms", alarms))
         return tuple(lines)
 
-    def _workload_lines(self) -> Lines:
+    def _workload_lines(self, *, lists_all: bool) -> Lines:
         health = self.health or ApplicationHealth()
         effects = effects_by_subject(effects_to_check(self.plan))
         # A moved disk is either repaired by now, or has its commands.
         listed = listed_workloads(health) | {moved.subject for moved in self.plan.moved_disks}
-        return (*check_lines(self.plan, listed, self.served), *health_lines(health, effects))
+        checks = check_lines(self.plan, listed, self.served, lists_all=lists_all)
+        return (*checks, *health_lines(health, effects, is_verbose=self.is_verbose))
 
-    def summary_lines(self) -> Lines:
-        """Return the lines without the next command."""
+    def _time_lines(self) -> Lines:
+        result = self.result
+        total = _describe_total_time(result.earlier_s, self.total_s)
+        if not self.plan.snapshot:
+            return (("total time", total),)
+        if self.is_verbose or result.outage_s is None or result.earlier_s:
+            return (("downtime", _describe_outage(self.plan, result)), ("total time", total))
+        outage = _describe_duration(result, result.outage_s)
+        if round(result.paused_s):
+            outage += f", plus {format_duration(result.paused_s)} for the volumes"
+        return (("downtime", f"control plane outage of {outage}; the run took {total}"),)
+
+    def _set_aside_lines(self) -> Lines:
+        """Omit the paths where a restore or a rollback has its usual ones."""
+        plan = self.plan
+        set_aside = describe_set_aside(plan)
+        if not set_aside:
+            return ()
+        if plan.kind.replaces_data and not self.is_verbose:
+            set_aside = "the old data" if plan.kind is PlanKind.RESTORE else "the restored data and all writes since"
+        rollback_hint = "`rollback` restores it, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
+        finish_hint = "`finish` deletes it"
+        if plan.leaves_no_quorum:
+            finish_hint += " once etcd has a quorum again"
+        return (("set aside", f"{set_aside}; {rollback_hint}{finish_hint}{_same_id_warning(plan, self.result)}"),)
+
+    def summary_lines(self, *, lists_all: bool = False) -> Lines:
+        """Return the lines without the next command. An ordinary result fits 16 lines in a cluster of any size."""
         plan = self.plan
         result = self.result
         served = self.served
-        lines = [("result", self.verdict)]
-        if plan.snapshot:
-            lines.append(("downtime", _describe_outage(plan, result)))
-        lines.append(("total time", _describe_total_time(result.earlier_s, self.total_s)))
+        lines = [("result", self.verdict), *self._time_lines()]
         lines += self._etcd_lines()
-        lines += _settings_lines(plan)
+        lines += _settings_lines(plan, is_verbose=self.is_verbose)
         if self.peer_settings:
             lines.append(("settings", self.peer_settings))
         if served:
@@ -211,12 +235,7 @@ class CompletedRun(Summary, Suggesting):
         lines += [("old pods", text) for text in truncate_list(old_pods)]
         if result.old_pods:
             lines.append(("", "they started before this run, so their watches miss changes until you restart them"))
-        if set_aside := describe_set_aside(plan):
-            rollback_hint = "`rollback` restores it, " if plan.kind is PlanKind.RESTORE and plan.had_quorum else ""
-            finish_hint = "`finish` deletes it"
-            if plan.leaves_no_quorum:
-                finish_hint += " once etcd has a quorum again"
-            lines.append(("set aside", f"{set_aside}; {rollback_hint}{finish_hint}{_same_id_warning(plan, result)}"))
+        lines += self._set_aside_lines()
         if hosts := masters_keeping_hosts_entries(plan):
             lines.append(
                 ("hosts file", f"this run's entries remain on {join_names(hosts)}: etcd's peers may need them")
@@ -225,9 +244,9 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("excluded", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("static pods", line) for line in group_reasons(self.static_pods)]
-        lines += released_lines(plan, result.parked_pods)
-        lines += _held_back_lines(plan, self.health)
-        lines += self._workload_lines()
+        lines += released_lines(plan, result.parked_pods, is_verbose=self.is_verbose)
+        lines += held_back_lines(plan, self.health, lists_all=lists_all)
+        lines += self._workload_lines(lists_all=lists_all)
         lines += still_parked_lines(result.parked_pods)
         lines += [("report", self.report)] if self.report else []
         if plan.leaves_no_quorum:
@@ -287,22 +306,9 @@ def _missed_host_lines(result: RunResult) -> Lines:
     return tuple(lines)
 
 
-def _held_back_lines(plan: Plan, health: ApplicationHealth | None) -> Lines:
-    releases = release_lines(plan, health)
-    lines = []
-    # A fenced database or a stranded disk is down until the operator acts, so they get further lines.
-    limit = MAX_LISTED + len(list(leader_commands(plan.leaders)))
-    limit += 2 * len(health.disks if health else ())
-    for sentence, command in releases[:limit]:
-        lines += [("held back", sentence), ("", ShellLine(command))]
-    if len(releases) > limit:
-        lines.append(("held back", f"and {len(releases) - limit:,} more, which the report lists"))
-    return tuple(lines)
-
-
-def _settings_lines(plan: Plan) -> Lines:
+def _settings_lines(plan: Plan, *, is_verbose: bool) -> Lines:
     if not plan.is_undo:
-        return version_lines(plan.settings)
+        return version_lines(plan.settings) if is_verbose else changed_version_lines(plan.settings)
     if any(step.name == StepName.COMMIT_MANIFESTS for phase in plan.phases for step in phase.steps):
         return (("manifests", f"as before run {plan.undoes}"),)
     return ()
@@ -327,9 +333,10 @@ def _verification_lines(plan: Plan, restored: RestoredState, result: RunResult, 
     cluster = f"; cluster id {verified_hash.cluster_id}" if verified_hash else ""
     late = _describe_late_members(verified_hash)
     members = f"every member except {join_names(skipped)}" if skipped else "every member"
+    source = "the snapshot with the plan's protective changes" if plan.protective_writes else "the snapshot"
     return (
         ("members", describe_masters(plan) + cluster),
-        ("verified", f"HashKV {hash_kv} at revision {revision} on {members}, as in the snapshot{origin}{late}"),
+        ("verified", f"HashKV {hash_kv} at revision {revision} on {members}, as in {source}{origin}{late}"),
     )
 
 
@@ -351,7 +358,7 @@ def _describe_left_out(plan: Plan) -> str:
     old_disks = "it on its old disk" if len(left_out) == 1 else "them on their old disks"
     when = " once etcd has a quorum again" if plan.leaves_no_quorum else ""
     return (
-        f"{join_names(left_out)}: never start {old_disks}; to rejoin with an empty disk, run `join {left_out[0]}`{when}"
+        f"{', '.join(left_out)}: never start {old_disks}; to rejoin with an empty disk, run `join {left_out[0]}`{when}"
     )
 
 
@@ -435,8 +442,6 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
     if late_masters:
         verdict = f"partly restored: `resume` must still restore {join_names(late_masters)}"
         verdict += "; the other members have the snapshot's data"
-    if plan.protective_writes:
-        verdict += ", with the plan's protective changes"
     if _lacks_quorum(plan):
         verdict = f"undone: run {plan.undoes} is undone, but too few masters are left for a quorum; restore on them"
     elif plan.kind.reverts_a_run and plan.rebuild and plan.rebuild.hosts:
@@ -444,8 +449,6 @@ def _verdict(plan: Plan, result: RunResult, late_masters: tuple[str, ...]) -> st
         verdict = f"undone: run {plan.undoes} is undone; the archive's files were removed from {hosts}"
     elif plan.is_undo and not late_masters:
         verdict = _UNDO_VERDICTS[plan.kind].format(run=plan.undoes)
-        if plan.is_edited_rollback and plan.protective_writes:
-            verdict += ", with the plan's protective changes"
         if plan.returns_to_outage:
             verdict += "; the cluster has no quorum, as before that run"
     if result.are_restarts_withheld:
@@ -465,6 +468,11 @@ def _describe_total_time(earlier_s: float, attempt_s: float) -> str:
     return f"{total} since the first attempt began; this one took {format_duration(attempt_s)}" if earlier_s else total
 
 
+def _describe_duration(result: RunResult, outage_s: float) -> str:
+    duration = format_duration(outage_s if result.full_outage_s is None else result.full_outage_s)
+    return f"at most {duration}" if result.slept_s >= _SHORTEST_SLEEP_S else duration
+
+
 def _describe_outage(plan: Plan, result: RunResult) -> str:
     if result.outage_s is None:
         return "the control plane outage is over, but not measured: an earlier attempt stopped the services"
@@ -475,20 +483,16 @@ def _describe_outage(plan: Plan, result: RunResult) -> str:
     )
     api = plan.phase(PhaseName.API)
     span = "until the last etcd member was verified"
-    outage_s = result.outage_s
     if result.full_outage_s is not None:
-        outage_s = result.full_outage_s
         span = "until the controllers elected their leaders"
     elif api and api.barrier:
         value_names = {*query.call.values for query in api.barrier.looks if isinstance(query.call, Script)}
         has_controllers = not value_names.isdisjoint(("controller_pods", "controller_units"))
         span = "until the API servers were ready"
         span += " and the controllers were running" if has_controllers else ""
-    duration = format_duration(outage_s)
     if result.slept_s >= _SHORTEST_SLEEP_S:
-        duration = f"at most {duration}"
         details.append(f"this laptop slept, or its clock jumped, for {format_duration(result.slept_s)}")
-    text = f"control plane outage of {duration}, {span}"
+    text = f"control plane outage of {_describe_duration(result, result.outage_s)}, {span}"
     return f"{text} ({', '.join(details)})" if details else text
 
 

@@ -4,7 +4,7 @@ The report is written at the end of every attempt and covers all attempts. It is
 and the run's result.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal
 
@@ -28,13 +28,14 @@ from orchestrator.core.report.plan.overview import (
     subject_lines,
 )
 from orchestrator.core.report.plan.parking import describe_parking
-from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows
+from orchestrator.core.report.runs.evidence import evidence_lines, member_rows, resource_rows, stale_lines
 from orchestrator.core.report.runs.health import UnhealthyError, describe_webhook, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.waiting import waiting_tasks
 from orchestrator.core.runs.parked_pods import planned_pods
 from orchestrator.core.runs.timeline import Event, StepSpan, event_time, find_outage, step_spans
 from orchestrator.core.text import format_duration, printable, strip_controls, truncate_list
+from orchestrator.core.verification.evidence import Evidence, StaleKind
 from orchestrator.formats import load_stored, validate_stored
 from orchestrator.frozen import Document, Frozen
 
@@ -290,7 +291,14 @@ def _verification_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTa
         ReportTable(title="Verification of each etcd member", rows=members),
         ReportTable(title="Alarms and member ids", rows=rows),
         ReportTable(title="Object counts", rows=counts),
+        *_stale_tables(end.evidence),
     )
+
+
+def _stale_tables(evidence: Evidence) -> Iterator[ReportTable]:
+    for kind in StaleKind:
+        if lines := list(stale_lines(evidence, kind, lists_all=True)):
+            yield ReportTable(title=f"Stale objects: {kind}", rows=tuple((line.strip(),) for line in lines))
 
 
 def _change_tables(plan: Plan) -> tuple[ReportTable, ...]:

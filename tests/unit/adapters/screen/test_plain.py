@@ -33,9 +33,15 @@ def test_phase_and_steps_are_printed(screen: Screen) -> None:
 
 def test_phases_are_counted_as_in_the_plan(clock: ManualClock) -> None:
     screen = Screen(clock, phases=("claim", "workers", "release"))
-    screen.reporter.phase("workers", "restart", ())
+    screen.reporter.phase("workers", "restart", ("worker-1",))
     screen.reporter.phase("other", "unknown", ())
     assert screen.lines() == ["03:10:00Z phase 2/3 workers: restart", "03:10:00Z phase other: unknown"]
+
+
+def test_a_phase_without_steps_has_no_line(clock: ManualClock) -> None:
+    screen = Screen(clock, verbose=0)
+    screen.reporter.phase("volumes", "persistent volumes", ())
+    assert screen.lines() == []
 
 
 def test_all_phases_are_known(screen: Screen) -> None:

@@ -16,7 +16,8 @@ from orchestrator.app.session.session import Session
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.plans.summary import describe_data_loss
-from orchestrator.core.report.plan.overview import PlanPreview, subject_lines, summary_lines
+from orchestrator.core.report.plan.overview import PlanPreview, subject_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.report.runbook.page import runbook_markdown
 from orchestrator.errors import NotConfirmedError
 from orchestrator.kubernetes.contents import ContentsReader
@@ -86,14 +87,21 @@ def test_replay_of_another_history_does_not_hide_the_live_writes():
 
 
 def test_runbook_names_the_way_to_save_the_writes():
-    assert f"**Instead:** {HINT}" in runbook_markdown(DOWN, read_templates(), "runbook.md")
+    assert f"**instead:** {HINT}" in runbook_markdown(DOWN, read_templates(), "runbook.md")
 
 
 @pytest.mark.parametrize(
     ("changes", "is_live", "lost"),
     [
         ({}, False, ["nothing in the WAL"]),
-        ({"end_note": "a gap"}, False, ["a gap"]),
+        (
+            {"end_note": "a gap"},
+            False,
+            [
+                f"everything written after revision {REVISION}; the WAL may be incomplete, so the amount is unknown",
+                "a gap",
+            ],
+        ),
         ({"end_revision": REVISION + 2}, False, [f"2 later revisions, up to revision {REVISION + 2}, time unknown"]),
         (
             {"end_note": "a gap"},
@@ -108,5 +116,5 @@ def test_loss_after_a_replay_is_stated_once(changes, is_live, lost):
     plan = DOWN.model_copy(update={"replay": replay, "lost": described, "wal_hint": "", "cost": Cost(reason="down")})
     lines = (*subject_lines(plan), *summary_lines(plan))
     labels = [label for label, _ in lines]
-    assert [text for _, text in lines[labels.index("lost") : labels.index("downtime")]] == lost
+    assert [text for _, text in lines[labels.index("lost") : labels.index("outage")]] == lost
     assert "left out" not in dict(lines)

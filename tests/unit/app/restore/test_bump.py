@@ -13,7 +13,7 @@ from orchestrator.app.stored_runs import apply
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.bump import AUTO_REVISIONS
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.overview import snapshot_lines
 from orchestrator.errors import UsageError
 from tests.unit.app.restore.planned import REQUEST, SNAPSHOT, plan
 
@@ -29,7 +29,7 @@ async def test_aided_restore_gets_a_copy_with_the_bump(session):
     assert planned.bump.revision == planned.restored.revision == original.revision + AUTO_REVISIONS
     assert planned.restored.compacted_revision == planned.bump.revision - 1
     assert {step.act.sha256 for step in planned.steps_named(StepName.STAGE_PUSH)} == {planned.snapshot.sha256}
-    assert f"revision {original.revision}," in str(summary_lines(planned))
+    assert f"revision {original.revision}," in str(snapshot_lines(planned))
 
 
 async def test_policy_off_keeps_the_file_as_it_is(session):
@@ -51,7 +51,7 @@ async def test_plan_says_that_a_snapshot_on_a_master_is_uploaded(session):
     planned = (await make_plan(REQUEST, source, session)).preview.plan
 
     assert {step.act.source_host for step in planned.steps_named(StepName.STAGE_PUSH)} == {""}
-    assert dict(summary_lines(planned))["upload"].startswith("master-2 has the snapshot, but this laptop must upload")
+    assert dict(snapshot_lines(planned))["upload"].startswith("master-2 has the snapshot, but this laptop must upload")
 
 
 async def test_apply_without_the_snapshot_does_not_suggest_to_resume(session, monkeypatch):

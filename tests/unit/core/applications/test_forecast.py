@@ -7,7 +7,7 @@ from orchestrator.core.health.statuses import read_pod
 from orchestrator.core.health.workloads import expected_pods, unlisted_workloads
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind
-from orchestrator.core.report.plan.applications import application_lines
+from orchestrator.core.report.plan.effects import application_lines
 from orchestrator.core.times import to_unix_time
 from tests.support import builders
 from tests.unit.core.applications.objects import (
@@ -54,8 +54,8 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 
     lines = screen(snapshot, WEB[:2], NEW_WEB)
 
-    assert lines[10].startswith("Deployment shop/web: will have both pods replaced")
-    assert lines[11] == "and 41 more, which --diff lists"
+    assert lines[2].endswith("; likewise Job shop/job-10 and 47 more")
+    assert lines[3].startswith("Deployment shop/web: will have both pods replaced")
     assert len(screen(snapshot, WEB[:2], NEW_WEB, shows_all=True)) == 52
 
 

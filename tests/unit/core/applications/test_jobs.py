@@ -9,7 +9,8 @@ from orchestrator.core.applications.forecast import forecast_applications, no_fo
 from orchestrator.core.applications.later_work import later_jobs
 from orchestrator.core.model.applications import Protection, RestoredObjects, SecretWriters
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.report.plan.applications import application_lines, check_lines, release_lines
+from orchestrator.core.report.plan.applications import check_lines, release_lines
+from orchestrator.core.report.plan.protection import protection_lines
 from tests.support import builders
 from tests.unit.core.applications.objects import (
     NOW_S,
@@ -316,7 +317,7 @@ def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
     (sentence, _), *_ = release_lines(plan)
 
     assert sentence.startswith("Job shop/pay is suspended, because it has failed")
-    assert any(text.endswith("resume or delete: shop/pay") for _, text in application_lines(plan, shows_all=False))
+    assert protection_lines(plan)[0] == ("protection", "suspends Job shop/pay, which you must then delete or resume")
 
 
 def write_later(snapshot, current, **changes):

@@ -8,7 +8,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.plans.restart_time import better_batch
 from orchestrator.core.plans.summary import estimate_restore
 from orchestrator.core.rehearsal.result import Rehearsal
-from orchestrator.core.report.plan.overview import summary_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.etcd.members import HashKv
 from tests.support.builders import inventory, masters, plan, snapshot_facts
 

@@ -9,7 +9,7 @@ from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.cost import cost_warnings
-from orchestrator.core.report.plan.losses import summarize_losses
+from orchestrator.core.report.plan.losses import describe_losses
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.frozen import canonical_json
 from tests.support import builders
@@ -48,7 +48,7 @@ def plan(cost: Cost) -> Plan:
 
 def cost_section(text: str) -> str:
     """Return the section of a printed plan that describes the data loss."""
-    return text[re.search("Changes since the snapshot|Plan: ", text).start() :]
+    return text[re.search("Changes since the snapshot|Restore prod-1: ", text).start() :]
 
 
 def test_cost_matches_golden_file(printed: Printed) -> None:
@@ -56,7 +56,7 @@ def test_cost_matches_golden_file(printed: Printed) -> None:
 
 
 def test_summary_names_the_lost_objects_that_are_not_workloads() -> None:
-    assert summarize_losses(COST).worst == (
+    assert describe_losses(plan(COST))[2:] == (
         "13 configmaps will be deleted: shop/cart, shop/prices, shop/rates and 10 more",
         "1 configmap will be reverted: shop/flags",
     )
@@ -64,7 +64,7 @@ def test_summary_names_the_lost_objects_that_are_not_workloads() -> None:
 
 def test_full_listing_has_one_line_per_object(printed: Printed) -> None:
     text = cost_section(printed(print_plan, PlanPreview(plan(COST), rows=ROWS, lists_objects=True), width=200))
-    lines = [line.strip() for line in text.partition("Plan: ")[0].splitlines() if line.startswith("    ")]
+    lines = [line.strip() for line in text.partition("Restore prod-1: ")[0].splitlines() if line.startswith("    ")]
     assert lines == [
         "+ configmaps shop/cart",
         "+ configmaps shop/prices",

@@ -34,10 +34,10 @@ def full_plan() -> Plan:
 def test_smallest_plan(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(masters=1, workers=0, volumes=Volumes.PAUSE))
     text = printed(print_plan, PlanPreview(plan.model_copy(update={"findings": ()})))
-    assert "Plan: 1 member to restore, 0 workers to restart, 412.0 MiB to send." in text
-    assert "none in the inventory" in text
-    assert "so that you can restore them" in " ".join(text.split())
-    assert "What the checks found" not in text
+    assert text.startswith("Restore prod-1: 1 master.\n")
+    assert "but NOT the workers" in text
+    assert "the run will pause for you to restore them" in text
+    assert "warning" not in text
 
 
 def test_verbose_shows_every_command(printed: Printed, full_plan: Plan) -> None:
@@ -71,7 +71,7 @@ def test_double_verbose_shows_scripts(printed: Printed, full_plan: Plan) -> None
 
 
 def test_point_of_no_return_precedes_start_phase(printed: Printed, full_plan: Plan) -> None:
-    steps = printed(print_plan, PlanPreview(full_plan)).partition("What will happen")[2]
+    steps = printed(print_plan, PlanPreview(full_plan, shows_phases=True)).partition("What will happen")[2]
     assert steps.index("9/13 volumes") < steps.index(NO_RETURN_LABEL) < steps.index("10/13 start")
 
 
@@ -107,7 +107,7 @@ def test_old_data_path_is_shown_per_master(printed: Printed) -> None:
     """The old data is kept inside a data directory that is its own filesystem, and beside any other."""
     facts_by_host = builders.masters()
     facts_by_host["master-2"] = builders.altered(facts_by_host["master-2"], keeps_beside=False)
-    text = printed(print_plan, PlanPreview(builders.plan(views=facts_by_host)), width=200)
+    text = printed(print_plan, PlanPreview(builders.plan(views=facts_by_host), verbose=1), width=200)
     beside = f"{builders.DATA}.kr-{builders.RUN} on master-1, master-3"
     assert f"{beside}; {builders.DATA}/.kr-{builders.RUN} on master-2" in text
 
@@ -208,4 +208,4 @@ def test_hook_is_shown_with_its_environment(printed: Printed, location: HookPlac
 def test_hook_without_undo_warns_of_manual_undo(printed: Printed) -> None:
     policy = VolumesHook(hook=("/opt/put",), on=HookPlace.MASTERS)
     text = " ".join(printed(print_plan, PlanPreview(builders.plan(builders.inventory(volumes=policy)))).split())
-    assert "An abort or a rollback will ask you to undo what the hook did" in text
+    assert "an abort or a rollback will ask you to undo what the hook did" in text

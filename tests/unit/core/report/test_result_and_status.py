@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 
 import pytest
 
@@ -29,7 +30,7 @@ from tests.unit.core.report.sample_run import RunMarkers, good_result, run_in_st
 def test_outage_ends_when_the_controllers_lead_and_the_older_key_keeps_its_meaning() -> None:
     result = good_result()
     result.leading_at_s = result.up_at_s + 1
-    completed = CompletedRun(builders.plan(), result, 251.0, render=render_after())
+    completed = CompletedRun(builders.plan(), result, 251.0, render=render_after(), is_verbose=True)
     assert "59s, until the controllers elected their leaders" in dict(completed.lines())["downtime"]
     assert round(completed.document().full_outage_s) == 59
     assert round(completed.document().outage_s) == 58
@@ -39,18 +40,18 @@ def test_outage_is_an_upper_bound_if_the_laptop_slept(printed: Printed) -> None:
     completed = CompletedRun(builders.plan(), good_result(slept_s=40.0), 251.0, render=render_after())
     text = printed(print_result, completed, width=300)
     assert "control plane outage of at most 58s" in text
-    assert "this laptop slept, or its clock jumped, for 40s" in text
+    details = dict(replace(completed, is_verbose=True).lines())["downtime"]
+    assert "this laptop slept, or its clock jumped, for 40s" in details
 
 
-def test_result_has_at_most_seven_lines(printed: Printed) -> None:
+def test_result_has_at_most_six_lines(printed: Printed) -> None:
     """Uses the longest case: leftover hosts file entries, a pause and failed workers."""
     plan = builders.plan(views=builders.masters(resolving=False))
     result = good_result(failed_workers=("worker-2",), paused_s=30.0)
     text = printed(print_result, CompletedRun(plan, result, 251.0, render=render_after()), width=200)
-    assert len(text.splitlines()) == 7
+    assert len(text.splitlines()) == 6
     assert "hosts file  this run's entries remain on master-1, master-2, master-3" in text
-    assert "28s, until the API servers were ready and the controllers were running (11s " in text
-    assert "30s for the persistent volumes not counted" in text
+    assert "control plane outage of 28s, plus 30s for the volumes; the run took 4m11s" in text
     assert "failed: worker-2; workers have stale watches until they are restarted" in text
     assert f"next: orchestrator resume -i prod-1.yml {plan.run}\n" in text
 

@@ -1,0 +1,93 @@
+"""The summary's lines about the edits that protect the applications. Those that outlast the run are never cut."""
+
+from collections.abc import Iterator, Sequence
+
+from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCause, WriteKind
+from orchestrator.core.model.leaders import LeaderAction
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.output import Lines, labelled
+from orchestrator.core.text import MAX_LISTED, agree, name_first, pluralize
+
+
+def is_lasting_suspension(write: ProtectiveWrite) -> bool:
+    """Return whether work stops until the operator acts. A CronJob's next run replaces a suspended one."""
+    if write.kind is WriteKind.SUSPEND_JOB:
+        return write.awaits_operator or write.cause in (None, SuspensionCause.SUSPENDED)
+    return write.kind is WriteKind.SUSPEND_CRON_JOB
+
+
+def protection_lines(plan: Plan) -> Lines:
+    if not plan.restores_snapshot:
+        return ()
+    texts = [*_fences(plan), *_suspensions(plan)]
+    if edits := _other_edits(plan):
+        texts.append(edits)
+    return labelled("protection", (*texts, *gap_lines(plan)))
+
+
+def long_suspension_lines(plan: Plan) -> Lines:
+    """Return the names for which `protection_lines` has no room. They go first, so that the loss stays in sight."""
+    lasting = _lasting_suspensions(plan)
+    if len(lasting) <= MAX_LISTED or not plan.restores_snapshot:
+        return ()
+    return labelled("suspended", [", ".join(map(suspended_subject, lasting))])
+
+
+def gap_lines(plan: Plan) -> list[str]:
+    if plan.protection is None:
+        return []
+    lines = [f"cannot protect {gap}" for gap in plan.protection.gaps]
+    if plan.protection.is_reduced:
+        lines.append("--no-protect leaves Jobs, CronJobs and fences out of this plan; add it to any suggested command")
+    return lines
+
+
+def _fences(plan: Plan) -> Iterator[str]:
+    """Name every fenced database. Their effect may name only the first few."""
+    fenced = [leader.subject for leader in plan.leaders if leader.action is LeaderAction.FENCED]
+    if fenced:
+        yield f"fences {', '.join(fenced)}: no writes until you choose the primary"
+
+
+def _lasting_suspensions(plan: Plan) -> list[ProtectiveWrite]:
+    by_subject = {suspended_subject(write): write for write in plan.protective_writes if is_lasting_suspension(write)}
+    return list(by_subject.values())
+
+
+def suspended_subject(write: ProtectiveWrite) -> str:
+    kind = "CronJob" if write.kind is WriteKind.SUSPEND_CRON_JOB else "Job"
+    return f"{kind} {write.name}"
+
+
+def _suspensions(plan: Plan) -> Iterator[str]:
+    lasting = _lasting_suspensions(plan)
+
+    def name(writes: Sequence[ProtectiveWrite]) -> str:
+        if len(lasting) > MAX_LISTED:
+            return f"{len(writes):,} of those listed above"
+        return ", ".join(map(suspended_subject, writes))
+
+    if awaiting := [write for write in lasting if write.awaits_operator]:
+        yield f"suspends {name(awaiting)}, which you must then delete or resume"
+    if staying := [write for write in lasting if not write.awaits_operator]:
+        yield f"leaves {name(staying)} suspended until you resume {agree(len(staying), 'it', 'them')}"
+
+
+def _other_edits(plan: Plan) -> str | None:
+    writes = (*plan.writes, *(plan.protection.deferred if plan.protection else ()))
+    others = [write for write in writes if not is_lasting_suspension(write)]
+    if not others:
+        return None
+    pvcs = [f"PVC {write.argument}" for write in others if write.kind is WriteKind.RESERVE_VOLUME]
+    runs = [f"Job {write.name}" for write in others if write.kind is WriteKind.SUSPEND_JOB]
+    parts = []
+    if pvcs:
+        parts.append(f"reserves the PV of {name_first(pvcs)}")
+    if runs:
+        parts.append(f"suspends {name_first(runs)}")
+    count = len(others) - len(pvcs) - len(runs)
+    if count and parts:
+        parts.append(pluralize(count, "more edit"))
+    elif count:
+        parts.append(f"{pluralize(count, 'edit')} of the restored data")
+    return "; ".join(parts)

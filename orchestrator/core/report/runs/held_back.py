@@ -1,0 +1,81 @@
+"""The result's lines about what a run has fenced, suspended, skipped or retained, with the commands that release it.
+
+    what is held back                          the screen shows
+    a fenced database, a stranded disk         every command
+    a lasting suspension                       the commands of the first few, and every other name
+    a pod that needs a new address             the first few commands, and a count
+    a PV, a CronJob's skipped or suspended run the worst command, and a count of each kind
+
+The last row is ordinary, and grows with the cluster.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+
+from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.model.applications import Applications, ProtectiveWrite, WriteKind
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.report.output import Lines
+from orchestrator.core.report.plan.applications import (
+    Release,
+    held_writes,
+    release_lines,
+    urgent_releases,
+    write_releases,
+)
+from orchestrator.core.report.plan.protection import is_lasting_suspension, suspended_subject
+from orchestrator.core.report.plan.recreation import recreation_advice
+from orchestrator.core.text import MAX_LISTED, ShellLine, pluralize, printable
+
+_LABEL = "held back"
+_ORDINARY = {
+    WriteKind.RESERVE_VOLUME: "reserved PV",
+    WriteKind.RETAIN_VOLUME: "retained PV",
+    WriteKind.SKIP_RUNS: "skipped run",
+    WriteKind.SUSPEND_JOB: "suspended run",
+}
+"""The worst come first."""
+
+
+def held_back_lines(plan: Plan, health: ApplicationHealth | None, *, lists_all: bool) -> Lines:
+    if lists_all:
+        return _with_commands(release_lines(plan, health))
+    lines = _with_commands(urgent_releases(plan, health))
+    if not plan.restores_snapshot:
+        return lines
+    writes = held_writes(plan, health)
+    lines += _lasting_lines([write for write in writes if is_lasting_suspension(write)])
+    lines += _recreation_lines(plan.applications or Applications())
+    return lines + _ordinary_lines([write for write in writes if not is_lasting_suspension(write)])
+
+
+def _with_commands(releases: Iterable[Release]) -> Lines:
+    lines = []
+    for sentence, command in releases:
+        lines += [(_LABEL, printable(sentence)), ("", ShellLine(printable(command)))]
+    return tuple(lines)
+
+
+def _lasting_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
+    lines = _with_commands(write_releases(writes[:MAX_LISTED]))
+    if others := ", ".join(map(suspended_subject, writes[MAX_LISTED:])):
+        lines += ((_LABEL, f"these are suspended too, and the report has their commands: {others}"),)
+    return lines
+
+
+def _recreation_lines(applications: Applications) -> Lines:
+    advice = list(recreation_advice(applications))
+    lines = _with_commands(advice[:MAX_LISTED])
+    if others := advice[MAX_LISTED:]:
+        lines += ((_LABEL, f"and {len(others):,} more for new addresses, which the report lists"),)
+    return lines
+
+
+def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
+    worst_first = sorted(writes, key=lambda write: list(_ORDINARY).index(write.kind))
+    if len(worst_first) <= 2:  # a count would save only one command
+        return _with_commands(write_releases(worst_first))
+    worst, *others = worst_first
+    counts = Counter(write.kind for write in others)
+    rest = ", ".join(pluralize(count, _ORDINARY[kind]) for kind, count in counts.items())
+    return (*_with_commands(write_releases([worst])), (_LABEL, f"and in the report: {rest}"))
