@@ -39,11 +39,13 @@ from orchestrator.core.runs.progress import (
     suggest_resume,
     worker_failure_error,
 )
+from orchestrator.core.runs.restarts import hosts_that_do_not_start, restart_tasks
 from orchestrator.core.runs.result import RunResult, StepResult
 from orchestrator.core.runs.status import missing_markers
 from orchestrator.core.runs.unresumable import barrier_is_stuck, steps_are_stuck, with_fallback, with_way_past_steps
 from orchestrator.core.runs.workers import may_have_restarted_workers
-from orchestrator.core.text import group_reasons, one_per_line
+from orchestrator.core.text import ShellLine, group_reasons, one_per_line
+from orchestrator.core.verification.exits import EXIT_GRACE_S
 from orchestrator.engine.actions import ActionRunner
 from orchestrator.engine.deadline import SharedDeadline
 from orchestrator.engine.fence import Fence
@@ -122,6 +124,7 @@ class Coordinator:
     _relists: Relists = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
+    _advised_phases: set[PhaseName] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
@@ -362,6 +365,7 @@ class Coordinator:
             error = self._with_late_advice(
                 step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
             )
+            error.tasks = restart_tasks(self.plan, phase, [result.step.host for result in failed if result.has_exited])
             if steps_are_stuck(self.plan, phase, failed):
                 raise with_way_past_steps(error, self.plan, phase, failed, self._late_masters.hosts)
             raise error
@@ -421,8 +425,11 @@ class Coordinator:
     async def _wait_at_barrier(self, phase: Phase, barrier: Probe) -> None:
         """Poll the barrier's probe until it succeeds, and raise an error if it does not."""
         success_times_s: list[float] = []
+        began_s = self.clock.monotonic()
 
         def on_poll(interim: ProbeVerdict) -> None:
+            if self._is_resumed and self.clock.monotonic() - began_s >= EXIT_GRACE_S:
+                self._advise_restart(phase, interim)
             if interim.answer is ProbeAnswer.YES:
                 success_times_s.append(self.clock.monotonic())
             self.reporter.waiting(phase.name, interim.reasons)
@@ -443,9 +450,18 @@ class Coordinator:
             error = self._with_late_advice(
                 barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
             )
+            error.tasks = restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict))
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_fallback(error, self.plan, phase.name) if is_stuck else error
         self._recorder.barrier_passed(phase, verdict)
+
+    def _advise_restart(self, phase: Phase, verdict: ProbeVerdict) -> None:
+        """Say once what ends the wait, if the operator has corrected a manifest before `resume`."""
+        for task in restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict)):
+            if task.step and phase.name not in self._advised_phases:
+                self._advised_phases.add(phase.name)
+                self.reporter.note(task.text)
+                self.reporter.note(ShellLine(self.render(task.step)))
 
     def _log(self, kind: str, **fields: object) -> None:
         """Write an event to the journal. If that fails, request a stop so that no new step starts."""

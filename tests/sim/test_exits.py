@@ -2,6 +2,7 @@
 
 import asyncio
 
+from harness.next_steps import render_after
 from tests.sim.clock import run_in_virtual_time
 from tests.sim.cluster import INVENTORY, RUN, make_plan, make_world
 from tests.sim.faults import Fault, FaultKind
@@ -46,6 +47,9 @@ def test_rollback_stops_waiting_and_leads_back_to_a_serving_cluster():
         session = await undo_run(world, "rollback", RUN)
         assert asyncio.get_running_loop().time() - began_s < 200
         assert DOWNGRADE in session.error.message
+        restart, go_on, _ = session.error.tasks
+        assert render_after()(restart.step).count("systemctl restart --no-block kublr-kubelet") == 3
+        assert go_on.step.command == "resume"
         summary = await status(world, session.run)
         assert DOWNGRADE in summary.sentence
         assert summary.choices[0].step == session.error.next_step

@@ -11,9 +11,9 @@ from rich.table import Table
 from rich.text import Text
 
 from orchestrator.adapters.screen.board import ACTING, ALREADY_DONE, FAILED, WAITING, HostStatusLine, ProgressBoard
-from orchestrator.adapters.screen.layout import print_lines
+from orchestrator.adapters.screen.layout import print_lines, print_whole
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import format_duration, printable
+from orchestrator.core.text import ShellLine, format_duration, printable
 from orchestrator.ports import Clock
 
 REFRESHES_PER_S = 8
@@ -104,6 +104,10 @@ class LiveReporter:
     def note(self, text: str) -> None:
         """Log a note, and print it as a permanent line."""
         logging.getLogger(__name__).info("%s", text)
+        if isinstance(text, ShellLine):
+            with suppress(OSError):
+                print_whole(self._console, text, "  ")
+            return
         prefix = f"{self._board.heading}: " if self._board.phase_name else ""
         self._print(Text(prefix + printable(text)))
 

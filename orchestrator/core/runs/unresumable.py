@@ -16,7 +16,7 @@ from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.progress import PriorResult, evaluate_past, suggest_resume
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.text import with_advice
-from orchestrator.errors import NextStep, OrchestratorError, suggest_command
+from orchestrator.errors import NextStep, OrchestratorError, Task, suggest_command
 
 _MEANINGS = {
     "abort": "`abort` cancels the run, and starts the masters on their previous data",
@@ -89,7 +89,13 @@ def with_fallback(error: OrchestratorError, plan: Plan, phase: PhaseName) -> Orc
     advice = f"if you cannot fix the cause and `resume`, {explain_fallback(command)}"
     if plan.kind.reverts_a_run and phase in (PhaseName.START, PhaseName.API):
         advice += f"; until then, {KEEP_RUNNING}"
-    return type(error)(with_advice(error.message, advice), command)
+    stuck = type(error)(with_advice(error.message, advice), command)
+    stuck.tasks = (
+        *error.tasks,
+        Task("If you can fix the cause, continue:", suggest_resume(plan.run)),
+        Task("Otherwise:"),
+    )
+    return stuck
 
 
 def with_way_past_steps(
@@ -100,7 +106,9 @@ def with_way_past_steps(
     have_exited = all(result.has_exited for result in failed)
     if phase.by_quorum and have_exited and may_continue_without(plan, hosts):
         advice = "with --late the other masters continue now; fix the cause later, and `resume` again"
-        return type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
+        partial = type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
+        partial.tasks = error.tasks
+        return partial
     return with_fallback(error, plan, phase.name)
 
 

@@ -26,7 +26,7 @@ _TRANSIENT = re.compile(
     r"resolve |lookup |: timeout|i/o timeout|deadline exceeded|no space left|cannot allocate|locked"
 )
 _RESTART = "then restart kubelet there, or etcd's unit"
-"""While its own API server is down, kubelet can be slow to act on a corrected manifest."""
+"""`status` shows this too, without the command of `core.runs.restarts`."""
 _REMEDIES = (
     (
         r"invalid downgrade|cannot be downgraded|storage schema|illegal v2store content|version \S+ is not supported|"
