@@ -27,6 +27,8 @@ class Exactly:
 
 Change = str | bool | Sequence[str] | Exactly | None
 """A string sets an option, True sets a flag, and a list adds to the typed values. None, False or "" removes it."""
+KEY_FILE = "FILE"
+"""Stands for the value of `--identity`, which only the operator knows. A typed value takes its place."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,6 +183,15 @@ class UsageError(OrchestratorError):
 
     exit_code = 64
     is_lasting = True
+
+
+class MissingKeyError(UsageError):
+    """The file ``name`` is encrypted, and the operator has not specified a secret key."""
+
+    def __init__(self, name: str) -> None:
+        message = f"{name} is encrypted: pass your secret key with --identity {KEY_FILE}"
+        super().__init__(message, suggest_retry(identity=KEY_FILE))
+        self.name = name
 
 
 class InterruptedRunError(OrchestratorError):

@@ -3,15 +3,18 @@
 Click does the parsing, and its command objects define which options each command accepts.
 """
 
+import os
 import re
+import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
 from orchestrator.cli.groups import CommandContext, find_command
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import quote_readably, shell_line
-from orchestrator.errors import Change, Exactly, NextStep, OrchestratorError
+from orchestrator.errors import KEY_FILE, Change, Exactly, NextStep, OrchestratorError
 
 Value = tuple[str, ...] | int
 """The values of an option, or how often a flag is given."""
@@ -33,11 +36,27 @@ _PIPE = re.compile(r"/(dev|proc/self)/fd/\d+|/.*/-")
 
 @dataclass(frozen=True, slots=True)
 class Choices:
-    """A command with its arguments and options, however they were spelled. Options are named as in `NextStep`."""
+    """A command with its arguments and options, however they were spelled. Options are named as in `NextStep`.
+
+    Attributes:
+        is_at_terminal: Whether the command may ask a question.
+        has_key_variable: Whether the environment names the file with the secret keys.
+    """
 
     command: str = ""
     arguments: tuple[str, ...] = ()
     options: Mapping[str, Value] = field(default_factory=dict)
+    is_at_terminal: bool = field(default=False, compare=False)
+    has_key_variable: bool = field(default=False, compare=False)
+
+    @property
+    def can_ask_for_key(self) -> bool:
+        """Whether a person is likely to answer, and the command can then start again."""
+        is_script = self.command == "fleet" or not self.options.keys().isdisjoint({"confirm", "json", "quiet"})
+        if is_script or not self.is_at_terminal or "identity" not in options_of(self.command):
+            return False
+        values = [*_texts(value) for value in self.options.values()]
+        return not any(map(_PIPE.fullmatch, (*self.arguments, *values)))
 
     def shell_line(self) -> str:
         inventory = list(self._words("inventory"))
@@ -58,7 +77,13 @@ class Choices:
 
 def typed_choices() -> Choices:
     """Return the choices of the running command."""
-    return read_choices(CommandContext.latest) if CommandContext.latest else Choices()
+    if CommandContext.latest is None:
+        return Choices()
+    return replace(
+        read_choices(CommandContext.latest),
+        is_at_terminal=sys.stdin.isatty() and sys.stderr.isatty(),
+        has_key_variable=bool(os.environ.get(IDENTITY_FILE_VARIABLE)),
+    )
 
 
 def read_choices(context: Any) -> Choices:
@@ -160,7 +185,10 @@ def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None
     options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
     if (typed.command in _CHECKING) != (step.command in _CHECKING):
         options.pop("require_healthy", None)
-    changes = {"inventory": inventory, **step.options} if inventory else step.options
+    changes = {"inventory": inventory, **step.options} if inventory else dict(step.options)
+    gets_key = "identity" in typed.options or typed.has_key_variable or typed.can_ask_for_key
+    if gets_key and changes.get("identity") == KEY_FILE:
+        del changes["identity"]
     suggested = _changed(Choices(step.command, step.arguments, options), changes)
     # The default inventory may describe another cluster.
     needs_inventory = "inventory" in accepted and accepted["inventory"].default and "kubeconfig" not in accepted

@@ -22,15 +22,14 @@ from orchestrator.cli.choices import foreign_options, render, render_remedy, typ
 from orchestrator.cli.startup import resume_garbage_collection
 from orchestrator.core.report.error import ErrorDocument, error_json, with_error_keys
 from orchestrator.core.report.output import Export, Result, Suggesting
-from orchestrator.core.text import ADVISED_OPTION, name_commands
+from orchestrator.core.text import ADVISED_OPTION, name_commands, printable
 from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
-from orchestrator.errors import AwaitsOperatorError, OrchestratorError, suggest_command, suggest_retry
+from orchestrator.errors import MissingKeyError, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
-lazy from orchestrator.app.runs.awaited import forget_awaited_runs
 lazy from orchestrator.app.runs.outage import record_down_components
+lazy from orchestrator.cli.key_prompt import restart_with_key
 lazy from orchestrator.core.report.runs.result import CompletedRun
 
-_REPLACING_DATA = ("restore", "apply", "rollback")
 _json_printed = False
 """Whether this command has printed its JSON document."""
 
@@ -63,6 +62,8 @@ def run_command[Request, Outcome](
             asyncio.run(work())
         return outcomes[0]
     except OrchestratorError as error:
+        if isinstance(error, MissingKeyError) and typed.can_ask_for_key:
+            restart_with_key(printable(error.name), typed)
         fail(error, session.suggested_inventory)
     except KeyboardInterrupt, asyncio.CancelledError:
         message, next_step = "interrupted", suggest_retry()
@@ -181,8 +182,6 @@ def fail(error: OrchestratorError, inventory: Path | None) -> NoReturn:
     With `--json`, the error is also printed as a JSON document, unless the command has already printed one.
     """
     typed = typed_choices()
-    if typed.command in _REPLACING_DATA and not isinstance(error, AwaitsOperatorError):
-        forget_awaited_runs()
     next_step = render_remedy(error, typed, str(inventory or ""))
     log = _log_failure("%s (exit %s)", error.message, error.exit_code)
     with suppress(OSError):  # the terminal is gone

@@ -21,6 +21,7 @@ from orchestrator.cli.streams import flush_and_exit, prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external
 lazy from orchestrator import __version__
 lazy from orchestrator.adapters.debug_log import start_log
+lazy from orchestrator.app.runs.awaited import forget_awaited_runs
 lazy from orchestrator.cli.exit import fail, log_crash
 lazy from orchestrator.cli.version import show_version
 
@@ -78,6 +79,7 @@ def main() -> None:
     pause_garbage_collection()  # until the use case starts
     try:
         _start_log()
+        forget_awaited_runs_before(sys.argv[1:])
         command = typer.main.get_command(app)
         if option := find_repeated_option(command, sys.argv[1:]):
             raise UsageError(f"{option} is given twice, but takes only one value")  # noqa: TRY301
@@ -108,6 +110,13 @@ def main() -> None:
 
 def _fail(error: OrchestratorError) -> NoReturn:
     fail(error, None)
+
+
+def forget_awaited_runs_before(words: list[str]) -> None:
+    """Do this first, because a command that is to replace the data may fail at any point, or be killed."""
+    replaces_data = bool(words) and words[0] in ("restore", "apply", "rollback")
+    if replaces_data and {"-h", "--help", "-n", "--dry-run"}.isdisjoint(words):
+        forget_awaited_runs()
 
 
 def _start_log() -> None:

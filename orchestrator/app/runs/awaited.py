@@ -1,7 +1,7 @@
 """Remember on the laptop that a run has ended with exit code 21, so that `resume` finds it without its id.
 
 A script may run `restore || resume`. If the restore fails before its run begins, `resume` must not succeed by checking
-an older run. So such a failure ends every reminder. The run's id always works.
+an older run. So such a command first ends every reminder. The run's id always works.
 """
 
 from contextlib import suppress
@@ -25,7 +25,7 @@ def awaited_runs(cluster: str) -> set[str]:
 
 
 def forget_awaited_runs() -> None:
-    """Cover all clusters, because a command may fail before it has read its inventory."""
+    """Cover all clusters, because a command may fail before it reads its inventory."""
     for reminder in state_directory().glob(f"*/*/{_REMINDER}"):
         with suppress(OSError):
             reminder.unlink()

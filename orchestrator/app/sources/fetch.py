@@ -36,6 +36,8 @@ lazy from orchestrator.app.session.sudo_log import warn_of_sudo_log  # a local f
 
 
 async def load_stored(location: Location, identity: Path | None, session: Session) -> ReadableSnapshot:
+    if not isinstance(location, LocalLocation) and str(location).endswith(".age"):  # before the download
+        require_identity(identity, str(location))
     snapshot = _unpack(await _fetch(location, session), str(location), identity, session)
     session.cleanup.enter_context(errors_with_original_name(snapshot))
     return snapshot

@@ -36,7 +36,10 @@ async def find_awaited_run(cluster: Cluster) -> str | None:
         state = await newest_run(cluster)
     except UsageError:  # the masters know no run
         return None
-    return state.run if state.run in awaited else None
+    if state.run not in awaited:
+        return None
+    cluster.reporter.note(f"run {state.run} has ended with exit code 21: checking it again")
+    return state.run
 
 
 async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:

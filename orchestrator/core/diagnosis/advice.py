@@ -22,7 +22,8 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.host_commands import suggest_on_host, suggest_on_hosts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_variant
+from orchestrator.core.text import shell_line
+from orchestrator.errors import KEY_FILE, Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
 
 _IF_LOST = "if lost for good"
@@ -100,7 +101,8 @@ def _command(verdict: Verdict, state: ClusterState, observations: Observations) 
             return suggest_command("status", state.open_run)
         case Remedy.PUT_BACK:
             unseen = [member.host for member in state.members if member.is_unseen and member.in_inventory]
-            return suggest_command("put-back", from_=state.archives[verdict.hosts[0]], without=unseen)
+            archive = state.archives[verdict.hosts[0]]
+            return suggest_command("put-back", from_=archive, without=unseen, identity=KEY_FILE)
         case Remedy.JOIN:
             return suggest_command("join", verdict.hosts[0], override=verdict.overrides or None)
         case Remedy.FREE_SPACE | Remedy.DISARM | Remedy.REMOVE_MEMBER:
@@ -150,6 +152,16 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         yield condition, _restore(offer)
     yield from _choices_of_doubtful_data(verdict, state)
     yield from _answers(verdict, state, observations)
+    if verdict.step is Remedy.PUT_BACK:
+        yield from _edits(state, observations.inventory)
+
+
+def _edits(state: ClusterState, inventory: Inventory) -> Iterator[tuple[str, NextStep]]:
+    """Offer to correct a rejected file by hand, which keeps its other changes since the archive."""
+    for fault in state.repairable_file_faults:
+        editor = f"${{EDITOR:-vi}} {shell_line(fault.rejected_paths)}"
+        if fault.rejected_paths and (step := suggest_on_host(fault.host, [editor], inventory)):
+            yield f"to correct it yourself on {fault.host}", step
 
 
 def _choices_of_doubtful_data(verdict: Verdict, state: ClusterState) -> Iterator[tuple[str, NextStep]]:
@@ -211,6 +223,8 @@ def _restore(restore: Restore) -> NextStep:
         options = {"salvage": True}
     else:
         return suggest_variant("restore", salvage=True, without=restore.left_out)
+    if source.is_encrypted or (source.wal_base or "").endswith(".age"):
+        options["identity"] = KEY_FILE
     if restore.with_secrets:
         options["with_secrets"] = True
     if restore.is_manual:

@@ -13,7 +13,7 @@ from functools import cached_property
 from orchestrator.core.checks.trust import CLIENT_CA_FLAGS, SERVICE_ACCOUNT_FLAGS, api_server_files
 from orchestrator.core.diagnosis.observations.file_states import RECENT_S, Condition, FileStates, flag_files
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.state import Cause, ClusterState, Data, FileFault, Member, Service
+from orchestrator.core.diagnosis.state import PEM_SUFFIXES, Cause, ClusterState, Data, FileFault, Member, Service
 from orchestrator.core.hosts.bare import is_empty, unsupported_manager
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.missing_files import NO_HASH, describe_loss, group_by_loss, missing_files
@@ -36,7 +36,6 @@ _FLAWS = {
 }
 _SIGNING_KEY = re.compile(r"(ca|sa)\.(crt|pub)$")
 """Matches the files whose private key kubeadm needs too, and would otherwise replace."""
-_PEM_SUFFIXES = (".crt", ".key", ".pub", ".pem")
 _MAX_DESCRIBED = 3
 
 
@@ -169,7 +168,7 @@ class _HostFiles:
         if any(stale.host == self.host.name for stale in self.state.stale_mounts):
             return  # its logs are about the files that are gone
         # Certificates and keys are examined directly. A log may name them for other reasons.
-        settings = [path for path in flag_files(host_settings(self.facts)) if not path.endswith(_PEM_SUFFIXES)]
+        settings = [path for path in flag_files(host_settings(self.facts)) if not path.endswith(PEM_SUFFIXES)]
         for cause in self._causes:
             quoted = sorted(path for path in settings if path in cause.quote and self._is_recent(path))
             if quoted or any(map(self._is_recent, cause.files)):

@@ -12,6 +12,7 @@ from orchestrator.errors import NextStep
 
 Answer = bool | None
 """Yes, no, or not known."""
+PEM_SUFFIXES = (".crt", ".key", ".pub", ".pem")
 _WEEK_S = 7 * 86400
 _ONE_RESTORE_S = 60
 
@@ -88,6 +89,13 @@ class FileFault:
     paths: tuple[str, ...] = ()
     lacks_manifest: bool = False
     is_lost: bool = False
+
+    @property
+    def rejected_paths(self) -> list[str]:
+        """The files whose settings are wrong. An editor cannot correct a certificate or a key."""
+        if self.is_lost:
+            return []
+        return [path for path in dict.fromkeys(self.paths) if path and not path.endswith(PEM_SUFFIXES)]
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from orchestrator.core.text import agree, format_age, format_duration, format_ut
 
 _MAX_CAUSES = 3
 """How many different causes are described. The findings have them all."""
+_KEY_ADVICE = "Without --identity FILE, the command asks at a terminal for your key's file."
 _SERVICE_NAMES = {
     ServiceKind.CERTIFICATES: "the certificates",
     ServiceKind.KUBELET: "kubelet",
@@ -45,6 +46,7 @@ def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
         conclusion(state, verdict),
         *_remarks(state, verdict),
         *_causes(state, verdict),
+        *_rejected_files(state, verdict),
         *(f"Possible cause: {suspect.cause.summary}." for suspect in verdict.suspects),
         *_differences(state, verdict),
         *_cautions(state),
@@ -81,11 +83,11 @@ def _cautions(state: ClusterState) -> Iterator[str]:
 def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     source = (verdict.if_lost or verdict).source
     if verdict.step is Remedy.PUT_BACK:
-        yield "The archive is encrypted, and needs --identity FILE."
+        yield f"The archive is encrypted. {_KEY_ADVICE}"
     elif verdict.restore and verdict.restore.with_secrets:
         yield "The masters are empty, so their files will come from the backup's secrets archive or copy of pki."
     elif source and source is not state.named and source.is_encrypted:
-        yield "The backup is encrypted, and needs --identity FILE."
+        yield f"The backup is encrypted. {_KEY_ADVICE}"
     elif any(offer.source.is_encrypted and not offer.source.data_summary for offer in verdict.offers):
         yield "To compare or restore the encrypted backup, add --identity FILE."
     if verdict.blockers and verdict.on_request:
@@ -191,6 +193,17 @@ def _causes(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     quoted = [cause for _, cause in told if cause.quote][-1:]
     for hosts, cause in told:
         yield f"On {join_names(hosts)}, {cause.what if cause in quoted else cause.summary}."
+
+
+def _rejected_files(state: ClusterState, verdict: Verdict) -> Iterator[str]:
+    """Name the files. Otherwise only a cause's own remedy does, and `put-back` takes its place."""
+    if verdict.step is not Remedy.PUT_BACK:
+        return
+    paths = []
+    for fault in state.repairable_file_faults:
+        paths += [path for path in fault.rejected_paths if path not in paths]
+    if paths:
+        yield f"The fault is in {join_names(paths)}."
 
 
 def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:

@@ -9,6 +9,8 @@ import pytest
 
 from harness import snapshots
 from harness.kubernetes_objects import lease_bytes, node_bytes, object_bytes, pod_bytes
+from harness.laptop import Laptop
+from harness.terminal import Terminal
 from orchestrator.adapters.stores.codec import compress_and_encrypt, make_codec_options
 from tests.integration.cli.command import document, orchestrator
 from tests.support.age_keys import make_age_key
@@ -115,7 +117,16 @@ def test_encrypted_file_needs_identity(path: Path, tmp_path: Path) -> None:
     refused = orchestrator("verify", file)
     assert refused.code == 64
     assert f"error: {file} is encrypted: pass your secret key with --identity FILE" in refused.err
+    assert refused.err.endswith(f"next: orchestrator snapshot verify {file} --identity FILE\n")
     assert document("verify", file, "--identity", key)["is_whole"]
+
+    with Terminal(Laptop(tmp_path / "laptop", None), "snapshot", "verify", "--", file) as terminal:
+        terminal.until("your secret key")
+        terminal.type("AGE-SECRET-KEY-1\n")
+        terminal.until("There is no such file")
+        terminal.type(f"{key}\n")
+        assert terminal.end() == 0
+    assert terminal.seen.count(b"AGE-SECRET-KEY-1") == 1, "only the terminal's echo"
 
 
 def test_file_on_master_needs_inventory() -> None:

@@ -1,9 +1,12 @@
 """Lost files lead to `put-back`, and then to a restart of the pods that mount a deleted directory."""
 
+import re
 from dataclasses import replace
 
 import pytest
 
+from harness.next_steps import choices_of, render_after
+from orchestrator.cli.choices import render
 from orchestrator.core.backups.schedule_status import MasterSchedule
 from orchestrator.core.diagnosis.assembly import assemble_state
 from orchestrator.core.diagnosis.file_faults import hosts_to_examine
@@ -11,6 +14,7 @@ from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
 from orchestrator.core.diagnosis.observations.file_states import Condition, FileOnHost, FileStates
 from orchestrator.core.diagnosis.observations.host_health import DeletedMount, ReplacedFile
 from orchestrator.core.diagnosis.verdict import Remedy
+from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.host_facts import ApiServerFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.trust import StartRequirements, Trust
@@ -52,7 +56,7 @@ def cluster(*without_pki):
 def test_deleted_directory_is_one_cause_that_leads_to_put_back():
     text, command, findings = diagnosis(cluster("master-2"), archives=ARCHIVES)
     assert f"On master-2, {PKI} lacks all 4 files" in text
-    assert command == "orchestrator put-back -i i.yml --from latest"
+    assert command == "orchestrator put-back -i i.yml --from latest --identity FILE"
     names = [finding.name for finding in findings]
     assert names.count(Check.MISSING_FILE) == 1
     assert {Check.CLIENT_CA, Check.SERVICE_ACCOUNT_KEYS}.isdisjoint(names)
@@ -108,6 +112,7 @@ def test_key_that_all_masters_have_replaced_is_put_back_and_then_the_api_servers
     unready = host_health(facts, is_api_ready=False, api=trial)
     result = decision(facts, files=files, archives=ARCHIVES, host_health=unready)
     assert (result.verdict.step, result.verdict.hosts) == (Remedy.PUT_BACK, tuple(facts))
+    assert f"The fault is in {KEYS}." in result.text
 
     replaced = (ReplacedFile("kube-apiserver", 42, KEYS),)
     unready = {name: replace(health, replaced_files=replaced) for name, health in unready.items()}
@@ -127,6 +132,37 @@ def test_file_that_a_log_rejects_is_the_fault_and_not_only_the_manifest():
     files = {"master-1": FileStates({policy: FileOnHost(Condition.PRESENT, NOW_S - 60)}, now_s=NOW_S)}
     (fault,) = decision(facts, files=files, symptoms=symptoms, host_health=health).state.file_faults
     assert policy in fault.paths
+
+
+def test_rejected_flag_names_its_manifest_and_offers_the_edit_beside_put_back():
+    facts = cluster()
+    manifest = pod_of(facts["master-1"], ControlPlaneComponent.API_SERVER).path
+    symptoms = logged("Error: unknown flag: --nope", ["master-1"], ControlPlaneComponent.API_SERVER)
+    health = host_health(facts) | host_health({"master-1": facts["master-1"]}, is_api_ready=False)
+    files = {"master-1": FileStates({manifest: FileOnHost(Condition.PRESENT, NOW_S - 60)}, now_s=NOW_S)}
+
+    result = decision(facts, files=files, symptoms=symptoms, host_health=health, archives=ARCHIVES)
+
+    ((_, edit),) = result.choices
+    assert result.next_step.command == "put-back"
+    assert f"The fault is in {manifest}." in result.text
+    assert f"${{EDITOR:-vi}} {manifest}" in render_after()(edit)
+
+
+@pytest.mark.parametrize(
+    ("typed", "surroundings", "option"),
+    [
+        ("check", {}, " --identity FILE"),
+        ("check --json", {"is_at_terminal": True}, " --identity FILE"),
+        ("check", {"is_at_terminal": True}, ""),
+        ("check", {"has_key_variable": True}, ""),
+        ("check --identity key.txt", {}, " --identity key.txt"),
+    ],
+)
+def test_put_back_has_a_placeholder_only_if_it_cannot_get_the_key_otherwise(typed, surroundings, option):
+    step = decision(cluster("master-2"), archives=ARCHIVES).next_step
+    line = render(step, replace(choices_of(typed), **surroundings), "i.yml")
+    assert "".join(re.findall(r" --identity \S+", line)) == option
 
 
 @pytest.mark.parametrize(
