@@ -23,6 +23,7 @@ OVERRIDABLE = (
     "kubelet-down",
     "kubelet-newer",
     "kubernetes-version",
+    "laptop-space",
     "leader-changed",
     "member-healthy",
     "member-refuses",

@@ -72,6 +72,17 @@ class OutlineStore:
                 changed.put(_KINDS[key.resource], key.full_name, value)
         return changed
 
+    def without_file(self, snapshot: OutlineStore) -> OutlineStore:
+        """Return an equal store, which has the changed values in memory, and reads the others from the snapshot."""
+        assert snapshot._read_pair is not None
+        store = OutlineStore(self.prefix, self.decrypt, partial(snapshot._read_pair))  # see ``has_base_of``
+        for kind, objects in self._stored.items():
+            for name in objects:
+                value = self.value(kind, name)
+                is_unchanged = name in snapshot.names(kind) and value == snapshot.value(kind, name)
+                store.put(kind, name, snapshot._stored[kind][name] if is_unchanged else value)
+        return store
+
     def names(self, kind: str) -> Collection[str]:
         """Return the names of all objects, even of unreadable ones."""
         return self._stored[kind].keys()

@@ -11,7 +11,7 @@ import stat
 import subprocess
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import BinaryIO
@@ -27,6 +27,10 @@ _CLEANUP_SCRIPT = 'read -r _ || command -p rm -rf -- "$1"'
 """Deletes the directory `$1` when the shell's standard input closes, which happens even if this process is killed."""
 _PARTS_CLEANUP_SCRIPT = 'read -r _ || command -p rm -f -- "$1"*.part "$1"*.part.packing'
 _STALE_PART_S = 86400
+
+
+class NoRoomError(UsageError):
+    """No temporary directory can take a file. The message says why, for each of them."""
 
 
 def create_private_file(path: Path, *, in_place: bool = False) -> BinaryIO:
@@ -186,12 +190,34 @@ def cannot_write_error(path: Path, error: OSError) -> UsageError:
     return UsageError(f"cannot write {path}: {error.strerror}")
 
 
-def private_spool() -> AbstractContextManager[Spool]:
+def private_spool(size_bytes: int = 0) -> AbstractContextManager[Spool]:
     """Return a context that yields a private temporary spool.
 
     The spool is under TMPDIR if that is set. Otherwise it is in the user's cache directory, because /tmp is often held
-    in memory.
+    in memory. Given a file's size, it is in the first of the two that has room, or else raises NoRoomError.
     """
-    tmpdir = os.environ.get("TMPDIR")
-    parent = Path(tmpdir) / "orchestrator" if tmpdir else platformdirs.user_cache_path("orchestrator")
-    return temporary_spool(parent)
+    parents = [platformdirs.user_cache_path("orchestrator")]
+    if tmpdir := os.environ.get("TMPDIR"):
+        parents.insert(0, Path(tmpdir) / "orchestrator")
+    return _spool_with_room(parents, size_bytes) if size_bytes else temporary_spool(parents[0])
+
+
+@contextlib.contextmanager
+def _spool_with_room(parents: Iterable[Path], size_bytes: int) -> Iterator[Spool]:
+    problems = []
+    for parent in parents:
+        with contextlib.ExitStack() as stack:
+            try:
+                spool = stack.enter_context(temporary_spool(parent))
+            except UsageError as error:
+                problems.append(error.message)
+                continue
+            except OSError as error:
+                problems.append(cannot_write_error(parent, error).message)
+                continue
+            free_bytes = spool.free_bytes()
+            if size_bytes <= free_bytes:
+                yield spool
+                return
+            problems.append(f"{parent} has {format_size(free_bytes)} free")
+    raise NoRoomError(", and ".join(problems))

@@ -7,6 +7,7 @@ from orchestrator.adapters.objects.kubernetes_schema import verify_whole
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.restore.live_state import is_after_restore, open_restore, read_live, read_successors
+from orchestrator.app.runs.live_objects import NoRoomForDatabaseError
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.snapshot_scan import SnapshotScan
@@ -127,9 +128,13 @@ async def _add_live_objects(
     try:
         live, lag = await read_live(cluster, checked, own, costing, workloads.pods, began_s)
     except ResponseError as error:
-        evidence = forecast_input.evidence.missing(str(error))
+        evidence = replace(forecast_input.evidence, lacks_room=isinstance(error, NoRoomForDatabaseError))
+        evidence = evidence.missing(str(error))
     else:
-        evidence = replace(forecast_input.evidence, is_from_member=live.has_base_of(scan.outlines))
+        is_from_member = live.has_base_of(scan.outlines)
+        if not is_from_member:  # the copy of the snapshot may need the room of the downloaded database
+            live = live.without_file(scan.outlines)
+        evidence = replace(forecast_input.evidence, is_from_member=is_from_member)
         evidence = evidence.current(live) if lag is None else evidence.lagging(live, lag)
         if _needs_keys(scan, live):
             found = await collect_master_keys(cluster, avoids_sudo_log=True)  # they only refine a sentence

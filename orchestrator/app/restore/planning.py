@@ -23,6 +23,7 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.old_workers import compare_with_nodes
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
+from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
 from orchestrator.core import timeouts
 from orchestrator.core.applications.carried import pack_carried
@@ -42,7 +43,7 @@ from orchestrator.core.model.applications import Protection, ProtectiveWrite
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
-from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
@@ -80,7 +81,9 @@ async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Ses
     with prepared.assuming(cluster):
         checked = await check_restore(prepared, cluster)
         forecast = await forecast_checked(checked, session)
-        findings = refuse_endangered(forecast.effects.applications.leaders or (), request.overrides)
+        findings = [apply_overrides(finding, request.overrides) for finding in forecast.effects.findings]
+        refuse_blocked(findings)
+        findings += refuse_endangered(forecast.effects.applications.leaders or (), request.overrides)
         return await plan_forecast(checked, forecast, session, new_run_id(cluster.clock), findings)
 
 

@@ -2,9 +2,9 @@
 
 import asyncio
 from collections.abc import Iterable
+from pathlib import Path
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.adapters.stores.spool import private_spool
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.core.hosts.history import is_older
@@ -19,6 +19,10 @@ from orchestrator.ports import HostReadError
 
 SMALL_DATABASE_BYTES = 64 << 20
 """A database of this size downloads in seconds."""
+
+
+class NoRoomForDatabaseError(ResponseError):
+    """The laptop cannot store the download. The master's file may be intact."""
 
 
 async def read_from_disks(
@@ -38,7 +42,7 @@ async def read_from_disks(
             for facts in sorted(masters, key=lambda facts: -facts.volume.data_written_s):
                 if not facts.volume.database_bytes:
                     continue
-                _refuse_useless_download(facts, snapshot, only_if_small=only_if_small)
+                _refuse_useless_download(facts, only_if_small=only_if_small)
                 if objects := await _read_database(cluster, facts, snapshot):
                     return objects, facts.host
     except TimeoutError as error:
@@ -46,7 +50,7 @@ async def read_from_disks(
     raise ResponseError("no member's own database is readable and newer than the snapshot")
 
 
-def _refuse_useless_download(facts: HostFacts, snapshot: SnapshotFacts, *, only_if_small: bool) -> None:
+def _refuse_useless_download(facts: HostFacts, *, only_if_small: bool) -> None:
     size_bytes = facts.volume.database_bytes
     if size_bytes <= SMALL_DATABASE_BYTES:
         return
@@ -55,32 +59,32 @@ def _refuse_useless_download(facts: HostFacts, snapshot: SnapshotFacts, *, only_
         raise ResponseError(f"{database} would only delay the restore")
     if facts.member.has_quorum:  # it writes every second, and a file that has changed meanwhile is discarded
         raise ResponseError(f"{database} cannot be copied while etcd writes to it")
-    # The download stays on the disk, and without room for the copy of the snapshot, nothing could be restored.
-    try:
-        with private_spool() as spool:
-            problem = spool.disk_space_problem(size_bytes + snapshot.size_bytes)
-    except UsageError as error:
-        raise ResponseError(f"{database} cannot be downloaded: {error.message}") from error
-    if problem:
-        raise ResponseError(f"{database} does not fit beside the snapshot's copy: {problem}; set TMPDIR to read it")
 
 
 async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotFacts) -> OutlineStore | None:
     if facts.member.config is None or cluster.stream is None:
         return None
     size_bytes = facts.volume.database_bytes
-    cluster.reporter.note(f"reading the live objects from the database on {facts.host} ({format_size(size_bytes)})")
+    database = f"the database on {facts.host} ({format_size(size_bytes)})"
+    cluster.reporter.note(f"reading the live objects from {database}")
     script = database_query(facts.member.config.member_path)
-    reader = ContentsReader()
 
     def show_progress(done_bytes: int) -> None:
         cluster.reporter.transfer_progress(facts.host, done_bytes, size_bytes)
 
     try:
-        async with downloaded(cluster, facts.host, script, size_bytes, show_progress) as path:
-            database = await asyncio.to_thread(open_snapshot, path, reader, allow_unhashed=True)
+        async with downloaded(cluster, facts.host, script, size_bytes, show_progress, size_bytes) as path:
+            return await asyncio.to_thread(_read_newer_objects, path, snapshot)
+    except UsageError as error:  # the disk may also fill up meanwhile
+        problem = f"{database} does not fit on this laptop: {error.message}"
+        raise NoRoomForDatabaseError(f"{problem}; set TMPDIR to a directory with room") from error
     except HostReadError, OrchestratorError:
         return None
+
+
+def _read_newer_objects(path: Path, snapshot: SnapshotFacts) -> OutlineStore | None:
+    reader = ContentsReader()
+    database = open_snapshot(path, reader, allow_unhashed=True)
     contents = reader.result()
     data = database.facts.model_copy(update=contents.cluster_facts)
     if data.kube_system_uid != snapshot.kube_system_uid or is_older(data, snapshot):

@@ -8,7 +8,8 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
-from orchestrator.app.runs.live_objects import read_from_disks
+from orchestrator.adapters.stores.spool import NoRoomError
+from orchestrator.app.runs.live_objects import NoRoomForDatabaseError, read_from_disks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.edit_keys import unlock
 from orchestrator.app.session.live_keys import read_live_values
@@ -75,6 +76,8 @@ async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
     stale = StaleCopyError(problem, suggest_command("abort", plan.run))
     try:
         amendment = await _repeat_amendment(await session.cluster(), plan, base)
+    except NoRoomForDatabaseError as error:
+        raise UsageError(f"the plan carries over live objects, but {error}") from error
     except MissingKeyError as error:
         problem = "the plan edits objects that are encrypted at rest, and their key cannot be read from the masters"
         raise StaleCopyError(problem, suggest_command("abort", plan.run)) from error
@@ -101,15 +104,17 @@ async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendme
 
 async def _write(session: Session, amendment: Amendment) -> tuple[Path, str]:
     """Return the copy's path and its sha256."""
-    path = session.new_spool().part_path("copy")
+    size_bytes = amendment.base.facts.size_bytes
+    problem = f"cannot write the copy of the snapshot ({format_size(size_bytes)})"
+    remedy = "free some space there, or set TMPDIR to a directory on another disk"
+    try:
+        path = session.new_spool(size_bytes).part_path("copy")
+    except NoRoomError as error:
+        raise UsageError(f"{problem}: {error.message}; {remedy}") from error
     try:
         return path, await asyncio.to_thread(write_parts, path, amendment.file_parts(CONFIRMED_TRANSACTION))
     except OSError as error:
-        size = format_size(amendment.base.facts.size_bytes)
-        raise UsageError(
-            f"cannot write the copy of the snapshot ({size}) to {path}: {error.strerror}; "
-            "free some space there, or set TMPDIR to a directory on another disk"
-        ) from error
+        raise UsageError(f"{problem} to {path}: {error.strerror}; {remedy}") from error
 
 
 async def _read_carried(cluster: Cluster, scan: SnapshotScan, plan: Plan) -> OutlineStore | None:

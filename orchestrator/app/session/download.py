@@ -29,11 +29,15 @@ async def downloaded(
     script: Script,
     max_bytes: int = MAX_DATABASE_BYTES,
     progress: Progress = lambda _: None,
+    size_bytes: int = 0,
 ) -> AsyncIterator[Path]:
-    """Yield a private, temporary file with the output. A memory map of it stays readable afterwards."""
+    """Yield a private, temporary file with the output. A memory map of it stays readable afterwards.
+
+    Raises NoRoomError if its size is given, and no temporary directory has room.
+    """
     assert cluster.stream is not None
     await warn_of_sudo_log(cluster, host)
-    with private_spool() as spool:
+    with private_spool(size_bytes) as spool:
         for tries_left in reversed(range(_TRIES)):
             try:
                 output = cluster.stream(host, cluster.command(script), max_bytes)

@@ -115,8 +115,8 @@ class Session:
         await self.connected.wait_for_silent(needs)
         return self.connected
 
-    def new_spool(self) -> Spool:
-        return self.cleanup.enter_context(private_spool())
+    def new_spool(self, size_bytes: int = 0) -> Spool:
+        return self.cleanup.enter_context(private_spool(size_bytes))
 
     @property
     def suggested_inventory(self) -> Path | None:

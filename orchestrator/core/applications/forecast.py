@@ -27,7 +27,7 @@ from orchestrator.core.applications.resizes import resize_harms
 from orchestrator.core.applications.restored_objects import restored_objects
 from orchestrator.core.applications.secret_writers import secret_writers
 from orchestrator.core.applications.services import ServiceForecast, service_harms
-from orchestrator.core.applications.volumes import VOLUME, newer_volumes, volume_harms
+from orchestrator.core.applications.volumes import VOLUME, check_room, newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
     SERVING_KINDS,
     Readiness,
@@ -48,6 +48,7 @@ from orchestrator.core.model.applications import (
     WriteKind,
     describe_subject,
 )
+from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.placement import Placement
 from orchestrator.core.text import join_names, pluralize
@@ -68,6 +69,7 @@ class ApplicationForecast:
         live: The live objects, from which some writes take their values.
         placed: The snapshot with the Nodes and pods that ``placement`` keeps. ``writes`` apply to that.
         deferred: The writes that keep newer PVs, if the run makes them, and the copy lacks them.
+        findings: What blocks a restore, but never a rollback.
         is_live_outdated: See `LiveEvidence.may_be_outdated`.
     """
 
@@ -85,6 +87,7 @@ class ApplicationForecast:
     placement: Placement | None = None
     placed: OutlineStore | None = None
     deferred: tuple[ProtectiveWrite, ...] = ()
+    findings: tuple[Finding, ...] = ()
     is_live_outdated: bool = False
 
 
@@ -206,6 +209,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         placement=forecast_input.placement,
         placed=forecast_input.snapshot,
         deferred=tuple(deferred),
+        findings=tuple(check_room(forecast_input)),
         is_live_outdated=forecast_input.evidence.may_be_outdated,
     )
 

@@ -42,6 +42,7 @@ class LiveEvidence:
         objects: Newer pods may be missing: the hosts report those.
         reason: Why the objects are not current, for people. No decision depends on it.
         is_from_member: Whether the run can read the newer Nodes and PVs again, from the same member.
+        lacks_room: Whether the objects are missing only because the laptop has no room for etcd's database.
         may_be_restored: Whether an earlier restore may have replaced the live data since the snapshot.
         rolled_back: In a rollback, what its restore had restored. Only what has happened since counts.
     """
@@ -50,6 +51,7 @@ class LiveEvidence:
     freshness: Freshness = Freshness.MISSING
     reason: str | None = "the live objects were not read"
     is_from_member: bool = False
+    lacks_room: bool = False
     may_be_restored: bool = False
     rolled_back: RestoredObjects | None = None
 

@@ -10,6 +10,9 @@ from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.text import join_names, printable
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating, qualified_kind, short_kind
@@ -146,13 +149,31 @@ def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: Protectiv
     return Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, (write,))
 
 
+def check_room(forecast_input: ForecastInput) -> Iterator[Finding]:
+    """Block a restore that would lose a PV only because the laptop's disk is full."""
+    evidence = forecast_input.evidence
+    if not evidence.lacks_room:
+        return
+    if unknown := sorted(_unknown_mounted_volumes(forecast_input)):
+        what = f"PV {join_names(unknown)} is mounted, but is not in the snapshot, and cannot be kept: {evidence.reason}"
+        remedy = f"to lose it instead, add --override {Check.LAPTOP_SPACE}"
+        yield block(Check.LAPTOP_SPACE, "", printable(what), remedy, can_override=True)
+
+
+def _unknown_mounted_volumes(forecast_input: ForecastInput) -> set[str]:
+    snapshot = forecast_input.snapshot
+    unknown = {*pod.volumes for pod in forecast_input.running_pods()}
+    unknown.difference_update(snapshot.names(VOLUME), (forecast_input.live or snapshot).names(VOLUME))
+    if unknown:  # a host cannot tell a PersistentVolume from a share that a pod mounts directly
+        unknown -= {volume.name for _, pod in snapshot.items("Pod") for volume in pod.spec.volumes}
+    return unknown
+
+
 def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     """Find the PVs whose use the objects do not record. The hosts show which PVs are mounted, but not their PVCs."""
     newest = forecast_input.live or forecast_input.snapshot
     users = {name: f"{pod.namespace}/{pod.name}" for pod in forecast_input.running_pods() for name in pod.volumes}
-    unknown = users.keys() - {*newest.names(VOLUME), *forecast_input.snapshot.names(VOLUME)}
-    if unknown:  # a host cannot tell a PersistentVolume from a share that a pod mounts directly
-        unknown -= {volume.name for _, pod in forecast_input.snapshot.items("Pod") for volume in pod.spec.volumes}
+    unknown = _unknown_mounted_volumes(forecast_input)
     for name, pod in users.items():
         with forecast_input.failures.examining(f"PV {name}"):
             versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]

@@ -60,6 +60,7 @@ class Check(StrEnum):
     KUBELET_DOWN = "kubelet-down"
     KUBELET_NEWER = "kubelet-newer"
     KUBERNETES_VERSION = "kubernetes-version"
+    LAPTOP_SPACE = "laptop-space"
     LEADER_CHANGED = "leader-changed"
     LEARNER = "learner"
     LEFT_OUT = "left-out"

@@ -7,7 +7,7 @@ simulator's invariants are off, because they know only one snapshot.
 import asyncio
 import gzip
 import sys
-from contextlib import nullcontext
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 from tempfile import TemporaryDirectory, mkdtemp
@@ -265,9 +265,7 @@ class Site:
         use(served, "evaluate_api_servers", lambda *_: ApiCheckResult(answers=(server,), ready_nodes=2))
         use(execute, "write_attempt_report", lambda *_: None)
         use(RemoteSnapshotJob, "download", lambda *arguments: self._download(*arguments))
-        use(Session, "new_spool", self._spool_factory())
-        for module in ("orchestrator.app.session.download", "orchestrator.app.runs.live_objects"):
-            use(f"{module}.private_spool", lambda: nullcontext(Spool(Path(mkdtemp(dir=self.directory)))))
+        use("orchestrator.adapters.stores.spool.temporary_spool", self._temporary_spool)
         use(asyncio, "to_thread", _call_at_once)
         use(MemberHistory, "hash_kv", lambda history, _: int(history.latest_value("hash") or 1))
         use("orchestrator.app.session.terminal.record_signal", lambda *_, **__: None)
@@ -277,9 +275,11 @@ class Site:
         for name in ("check", "on_etcd_start", "on_action_start", "record_command", "report_violation"):
             use(self.world.checker, name, lambda *_: None)
 
-    def _spool_factory(self):
-        """A real spool starts a process."""
-        return lambda session: Spool(Path(session.cleanup.enter_context(TemporaryDirectory(dir=self.directory))))
+    @contextmanager
+    def _temporary_spool(self, parent):
+        """A real spool starts a process. This one's name begins with that of the directory above its parent."""
+        with TemporaryDirectory(prefix=parent.parent.name, dir=self.directory) as directory:
+            yield Spool(Path(directory))
 
     async def _download(self, job, spool, name):
         self.downloads += 1

@@ -2,14 +2,16 @@
 
 import asyncio
 import errno
+from pathlib import Path
 from signal import SIGINT
 from unittest.mock import Mock
 
 import pytest
 
 from orchestrator.adapters.stores.spool import Spool
+from orchestrator.app.runs import snapshot_copy
 from orchestrator.core.timeouts import LIVE_OBJECTS_S
-from orchestrator.errors import UsageError
+from orchestrator.errors import RefusedError, UsageError
 from tests.sim.clock import VirtualClock
 from tests.sim.commands.objects import DATABASE_BYTES
 from tests.sim.commands.shop import begin_work, finish_work
@@ -77,14 +79,76 @@ async def test_ctrl_c_skips_the_download_only_if_a_prompt_follows(site):
     assert completed.error.exit_code == 21
 
 
+def leave_room(site, *, in_tmpdir, in_cache):
+    site.patch.setenv("TMPDIR", "/small")
+    site.patch.setattr(Spool, "free_bytes", lambda spool: in_tmpdir if spool.path.match("small*") else in_cache)
+
+
+def mount_newer_volume(site):
+    host_facts = site.shop.host_facts
+
+    def with_newer_volume(node):
+        facts = host_facts(node)
+        return facts | {"running": facts["running"].replace("pv-db-1", "unseen")}
+
+    site.shop.host_facts = with_newer_volume
+
+
 @after_outage()
-async def test_a_download_leaves_room_for_the_copy_of_the_snapshot(site):
-    site.patch.setattr(Spool, "free_bytes", lambda _: DATABASE_BYTES + 1)
+async def test_the_cache_directory_takes_what_tmpdir_cannot(site):
+    leave_room(site, in_tmpdir=1, in_cache=DATABASE_BYTES)
 
-    plan = await site.save_plan()
+    completed = await site.restore()
 
-    assert site.downloads == 0
-    assert_held_back(plan, "set TMPDIR")
+    assert completed.error is None
+    assert site.store.received.read("PersistentVolume", "newer")
+
+
+@after_outage()
+async def test_the_download_is_freed_before_the_copy_is_written(site):
+    maps = []
+    write = snapshot_copy.write_parts
+
+    def write_copy(*arguments):
+        maps.append(Path("/proc/self/maps").read_text())
+        return write(*arguments)
+
+    site.patch.setattr(snapshot_copy, "write_parts", write_copy)
+
+    await site.save_plan()
+
+    mapped = [line for line in maps[0].splitlines() if str(site.directory) in line]
+    assert all(line.endswith("/backup.db") for line in mapped)
+
+
+@pytest.mark.parametrize("size_bytes", [DATABASE_BYTES, 20 << 20])
+def test_without_room_the_plan_names_tmpdir_instead_of_the_masters_file(size_bytes):
+    @after_outage()
+    async def story(site):
+        site.facts["database_bytes"] = size_bytes
+        leave_room(site, in_tmpdir=size_bytes - 1, in_cache=1)
+
+        plan = await site.save_plan()
+
+        assert site.downloads == 0
+        assert_held_back(plan, "set TMPDIR")
+
+    story()
+
+
+@after_outage()
+async def test_without_room_only_a_restore_that_loses_a_mounted_pv_is_refused(site):
+    leave_room(site, in_tmpdir=DATABASE_BYTES - 1, in_cache=1)
+    mount_newer_volume(site)
+    with pytest.raises(RefusedError, match=r"PV unseen .* set TMPDIR .* --override laptop-space"):
+        await site.restore()
+
+    await site.restore(overrides=["laptop-space"])
+
+    assert not site.store.live.read("PersistentVolume", "newer")
+    site.stop_etcd()
+    rollback = await site.undo(dry_run=True, overrides=["old-quorum"])
+    assert any("set TMPDIR" in line for line in rollback.plan.applications.unknown)
 
 
 def test_the_file_of_a_member_that_still_writes_is_not_downloaded():

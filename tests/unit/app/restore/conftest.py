@@ -21,7 +21,7 @@ from tests.unit.app.restore.planned import OUTAGE
 
 @pytest.fixture
 async def session(monkeypatch, tmp_path):
-    monkeypatch.setattr(Session, "new_spool", lambda _: Spool(tmp_path))  # a real spool starts a process
+    monkeypatch.setattr(Session, "new_spool", lambda *_: Spool(tmp_path))  # a real spool starts a process
     preflight = PreflightResult((OUTAGE,), Observation(builders.masters(), {}), None)
     monkeypatch.setattr(request, "run_preflight", AsyncMock(return_value=preflight))
     inventory = builders.inventory()
