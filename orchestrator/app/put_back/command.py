@@ -1,10 +1,11 @@
 """The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.diagnosis.gather import diagnose_control_plane
+from orchestrator.app.put_back.both_keys import merging_tasks
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.put_back.choice import ChosenFiles, DamagedCluster
 from orchestrator.app.put_back.fit import Fit, check_replaced_files
@@ -22,6 +23,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks import blockers
+from orchestrator.core.checks.key_trial import key_blockers
 from orchestrator.core.diagnosis.state import ServiceKind
 from orchestrator.core.inventory.host_commands import suggest_on_host
 from orchestrator.core.model.check_name import Check
@@ -105,7 +107,7 @@ async def plan_put_back(
         return replace(shown, refusal=RefusedError("\n  ".join(obstacles)))
     if not writing:
         return replace(shown, next_step=suggest_command("check", without=None))
-    return await _with_plan(shown, archive, writing, damaged, overrides)
+    return await _with_plan(shown, archive, writing, damaged, overrides, identity)
 
 
 def _list_files(chosen: Mapping[str, ChosenFiles], source: ArchiveSource, cluster: Cluster) -> PutBackPlan:
@@ -169,13 +171,14 @@ async def _with_plan(
     writing: Mapping[str, ChosenFiles],
     damaged: DamagedCluster,
     overrides: frozenset[str],
+    identity: Path | None,
 ) -> PutBackPlan:
     cluster = damaged.cluster
     paths = {host: in_writing_order(each.choices, each.compared.host.paths.manifests) for host, each in writing.items()}
     fit = await _check_fit(archive, paths, damaged)
     findings = (*shown.findings, *(apply_overrides(finding, overrides) for finding in fit.findings))
     if blockers(findings):
-        return replace(shown, refusal=RefusedError(refusals.describe_blockers(findings)))
+        return replace(shown, refusal=_refusal(findings, archive, paths, damaged, identity))
     changes = {}
     startable = {}
     for host, each in writing.items():
@@ -191,6 +194,22 @@ async def _with_plan(
     # `--without` would tell `check` that those masters are lost for good.
     after = suggest_start(startable, damaged.facts_by_host, inventory, suggest_command("check", without=None))
     return replace(shown, findings=findings, plan=plan, refusal=refusal, next_step=after)
+
+
+def _refusal(
+    findings: Sequence[Finding],
+    archive: Archive,
+    paths: Mapping[str, tuple[str, ...]],
+    damaged: DamagedCluster,
+    identity: Path | None,
+) -> RefusedError:
+    refusal = RefusedError(refusals.describe_blockers(findings))
+    blocked = {finding.host for finding in key_blockers(findings)}
+    hosts = [host for host in paths if host in blocked and damaged.facts_by_host[host].api.encryption in paths[host]]
+    if hosts:
+        refusal.tasks = tuple(merging_tasks(archive, hosts, damaged, identity))
+        refusal.next_step = suggest_command("check", without=None)
+    return refusal
 
 
 async def _check_fit(archive: Archive, paths: Mapping[str, tuple[str, ...]], damaged: DamagedCluster) -> Fit:

@@ -75,12 +75,17 @@ class NoArchiveError(RefusedError):
     """A snapshot of a kubeadm cluster has no secrets archive. The operator's own copy of `pki` can replace one."""
 
 
+def split_address(address: str) -> list[str]:
+    """Return the locations in the address of an `Archive`."""
+    return _BETWEEN_ADDRESSES.split(address)
+
+
 async def open_archive(address: str, identity: Path | None, cluster: Cluster) -> Archive:
     """Read and decrypt a local or remote archive. Raises OrchestratorError.
 
     ``address`` may also specify a backup, as `--snapshot` does. The archive that matches that backup is then read.
     """
-    parts = _BETWEEN_ADDRESSES.split(address)
+    parts = split_address(address)
     if len(parts) > 1:
         return combine_archives([await read_archive_at(parse_location(part), identity, cluster) for part in parts])
     location = await _locate(address, cluster)

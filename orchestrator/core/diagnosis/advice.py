@@ -19,10 +19,9 @@ from orchestrator.core.diagnosis.verdict import (
 from orchestrator.core.diagnosis.wording import candidate_labels, describe
 from orchestrator.core.hosts.etcdctl import etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.inventory.host_commands import suggest_on_host, suggest_on_hosts
+from orchestrator.core.inventory.host_commands import edit_command, suggest_on_host, suggest_on_hosts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.text import shell_line
 from orchestrator.errors import KEY_FILE, Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
 
@@ -159,7 +158,7 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
 def _edits(state: ClusterState, inventory: Inventory) -> Iterator[tuple[str, NextStep]]:
     """Offer to correct a rejected file by hand, which keeps its other changes since the archive."""
     for fault in state.repairable_file_faults:
-        editor = f"${{EDITOR:-vi}} {shell_line(fault.rejected_paths)}"
+        editor = edit_command(fault.rejected_paths)
         if fault.rejected_paths and (step := suggest_on_host(fault.host, [editor], inventory)):
             yield f"to correct it yourself on {fault.host}", step
 

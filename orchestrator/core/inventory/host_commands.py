@@ -4,9 +4,9 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.ssh_command import SshRoute
-from orchestrator.core.text import quote_readably
+from orchestrator.core.text import quote_readably, shell_line
 from orchestrator.errors import NextStep, suggest_external
 
 
@@ -14,10 +14,18 @@ def suggest_on_host(name: str, commands: Sequence[str], inventory: Inventory) ->
     if not commands:
         return None
     host = inventory.host(name)
-    if host.user != "root":  # sudoers need not allow any other program than sh
-        commands = [f"sudo sh -c {quote_readably(command)}" for command in commands]
     login = suggest_external(*SshRoute.to(host, inventory).argv("-t"))
-    return replace(login, commands=tuple(map(_for_ssh, commands)))
+    return replace(login, commands=tuple(_for_ssh(_as_root(command, host)) for command in commands))
+
+
+def line_on_host(name: str, command: str, inventory: Inventory) -> str:
+    """Return the line for a pipeline. It has no terminal, which would garble binary output."""
+    host = inventory.host(name)
+    return f"{shell_line(SshRoute.to(host, inventory).argv())} {_for_ssh(_as_root(command, host))}"
+
+
+def edit_command(paths: Sequence[str]) -> str:
+    return f"${{EDITOR:-vi}} {shell_line(paths)}"
 
 
 def suggest_on_hosts(commands: Mapping[str, Sequence[str]], inventory: Inventory) -> NextStep:
@@ -28,6 +36,11 @@ def suggest_on_hosts(commands: Mapping[str, Sequence[str]], inventory: Inventory
         steps.append(suggest_on_host(name, [" && ".join(grouped)], inventory))
     first, *others = filter(None, steps)
     return replace(first, then=tuple(others))
+
+
+def _as_root(command: str, host: Host) -> str:
+    """Use sh, because sudoers need not allow any other program."""
+    return command if host.user == "root" else f"sudo sh -c {quote_readably(command)}"
 
 
 def _for_ssh(command: str) -> str:

@@ -1,8 +1,10 @@
 """The masters' files are saved to one encrypted archive and written back, over a real sshd."""
 
 import re
+import shlex
 import shutil
 import subprocess
+import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -10,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from harness import snapshots
+from harness.next_steps import render_after
 from harness.sshd import Sshd
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
@@ -39,12 +42,20 @@ from tests.integration.ssh.conftest import host, inventory
 from tests.integration.templates.host import tree
 from tests.support import builders
 from tests.support.age_keys import make_age_key
+from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 from tests.support.static_pods import manifest, mount
 
 NAME, AT_UTC = "contract-20261123t030007z", "2026-11-23T03:00:07Z"
 INVENTORY = Path("contract.yml")
 MASTERS = ("master-1", "master-2")
 REVERT = frozenset({"files-differ"})
+AGE_DECRYPT = f"""{shlex.quote(sys.executable)} -c '
+import sys, pyrage
+key = pyrage.x25519.Identity.from_str(open(sys.argv[3]).read().split()[-1])
+pyrage.decrypt_io(sys.stdin.buffer, sys.stdout.buffer, [key])
+' "$@"
+"""
+"""A stand-in for `age -d -i FILE`."""
 
 
 @pytest.fixture
@@ -267,6 +278,41 @@ async def test_put_back_and_its_undo_refuse_an_etcd_older_than_the_data(
         await run_plan(cluster, planned.plan, Attempt(extension=BundleRun))
         with pytest.raises(RefusedError, match=refusal):
             await undo.plan_undo(cluster, "rollback", None)
+
+
+@pytest.mark.parametrize("place", ["", "master-2:"], ids=["on the laptop", "on a master"])
+async def test_refusal_over_two_keys_prints_the_command_that_extracts_the_archived_one(
+    declared: Inventory, tmp_path: Path, place: str
+) -> None:
+    (member,) = snapshots.members("etcd0")
+    with snapshots.running(member, tmp_path / "data"):
+        for name, secret in (("old", OLD_KEY), ("new", NEW_KEY)):
+            path = f"/registry/secrets/shop/{name}"
+            snapshots.put(member, path, encrypt(path.encode(), b"k8s\0{}", secret))
+        snapshots.commit(member)
+    kubernetes = tmp_path / "master-1/etc/kubernetes"
+    keys = kubernetes / "pki/encryption.yaml"
+    keys.write_text(configuration(rule(OLD_KEY)))
+    (kubernetes / "manifests/etcd.yaml").write_text(
+        etcd_manifest(snapshots.INSTALLED_VERSION, tmp_path / "data", member)
+    )
+    command = ("kube-apiserver", f"--encryption-provider-config={keys}")
+    server = manifest("kube-apiserver", mount(str(keys.parent)), command=command)
+    (kubernetes / "manifests/kube-apiserver.yaml").write_text(server)
+    key, recipient = make_age_key(tmp_path / "my key.txt")
+    archive = await save_archive(declared, tmp_path / "backups", recipient)
+    keys.write_text(configuration(rule(NEW_KEY)))
+
+    async with open_cluster(declared) as cluster:
+        refusal = (await plan_put_back(cluster, place + archive.path, key, REVERT)).refusal
+
+    assert refusal is not None
+    assert "could no longer read 1 object" in refusal.message
+    script = f"umask 0; age() {{ {AGE_DECRYPT} }}; {render_after()(refusal.tasks[0].step)}"
+    printed = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True).stdout
+    copy = Path(printed.strip())
+    assert copy.read_text() == configuration(rule(OLD_KEY))
+    assert copy.stat().st_mode & 0o777 == 0o600
 
 
 async def test_newest_archive_with_the_mistake_leads_to_the_one_before(declared: Inventory, tmp_path: Path) -> None:
