@@ -27,7 +27,7 @@ from orchestrator.app.session.snapshot_scan import scan_snapshot
 from orchestrator.app.sources.archives import Archive, find_archive
 from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.checks.manual import RestoreMethod
-from orchestrator.core.checks.old_settings import check_mirror_pods, check_same_place
+from orchestrator.core.checks.old_settings import check_encryption_stays, check_mirror_pods, check_same_place
 from orchestrator.core.checks.settings import check_kubelet_versions
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -88,6 +88,7 @@ class OldSettings:
         for host in inventory.hosts_to_stop:
             yield from check_mirror_pods(snapshot, host, self.current[host.name])
             yield from check_same_place(self.current[host.name], restored[host.name])
+            yield from check_encryption_stays(self.current[host.name], restored[host.name])
         servers = kubernetes_versions(restored[host.name] for host in inventory.hosts_to_stop)
         yield from check_kubelet_versions(snapshot, inventory, restored, next(iter(servers), ""))
 

@@ -6,11 +6,14 @@ from orchestrator.core.checks.settings import component_version
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block
+from orchestrator.core.model.finding import Finding, block, warn
+from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.settings.old_manifests import sole_pod
 from orchestrator.core.settings.snapshot import SnapshotSettings
 from orchestrator.core.text import join_names, printable
+from orchestrator.kubernetes.fields import IDENTITY
 
+_ENCRYPTION_FLAG = "encryption-provider-config"
 _EDIT_MANIFESTS = "install the old versions' manifests manually, then restore without --with-settings"
 
 
@@ -36,6 +39,34 @@ def check_same_place(current: HostFacts, restored: HostFacts) -> Iterator[Findin
         if old.get(name, value) != value:
             what = f"{name} was {old[name] or 'not set'} in the snapshot, but is {value or 'not set'} now"
             yield block(Check.OLD_SETTINGS, current.host, printable(what), _EDIT_MANIFESTS)
+
+
+def check_encryption_stays(current: HostFacts, restored: HostFacts) -> Iterator[Finding]:
+    if _encrypts(current):
+        yield from _check_encrypts(restored)
+
+
+def check_encryption_after_rollback(settings: PlannedSettings, returned: HostFacts) -> Iterator[Finding]:
+    """Compare the restore's ``settings`` with ``returned``, the facts with the manifests from before it."""
+    differences = settings.differences.get(returned.host, ())
+    if any(difference.flag == _ENCRYPTION_FLAG and difference.first for difference in differences):
+        yield from _check_encrypts(returned)
+
+
+def _check_encrypts(facts: HostFacts) -> Iterator[Finding]:
+    if facts.api.is_installed and not _encrypts(facts):
+        what = "encryption at rest will end: with the reverted manifest, the API server stores Secrets in plain text"
+        remedy = f"afterwards, set --{_ENCRYPTION_FLAG} again, and rewrite the Secrets"
+        yield warn(Check.OLD_SETTINGS, facts.host, what, remedy)
+
+
+def _encrypts(facts: HostFacts) -> bool:
+    """Return whether the API server encrypts anything that it writes. Only a rule's first provider writes."""
+    rules = facts.member.trust.encryption
+    if rules is None:
+        return bool(facts.api.encryption)
+    writers = [next(iter(rule.keys), IDENTITY) for rule in rules]
+    return any(writer != IDENTITY for writer in writers)
 
 
 def _places(facts: HostFacts) -> dict[str, str]:

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 from orchestrator.core.checks.encryption import unreadable_keys
 from orchestrator.core.checks.node import check_start_requirements
+from orchestrator.core.checks.old_settings import check_encryption_after_rollback
 from orchestrator.core.checks.start import api_server_version, check_can_start
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.stored_data import StoredData
@@ -65,7 +66,9 @@ def check_returning_manifests(restore: Plan, facts_by_host: Mapping[str, HostFac
     changed = {change.host for change in restore.manifests}
     for host, facts in facts_by_host.items():
         if host in changed:
+            assert restore.settings is not None
             yield from check_start_requirements(restore.inventory.host(host), facts)
+            yield from check_encryption_after_rollback(restore.settings, facts)
 
 
 def check_changed_settings(

@@ -34,20 +34,24 @@ def differences_by_hosts(settings: PlannedSettings) -> dict[tuple[str, ...], lis
 
 def settings_lines(settings: PlannedSettings) -> Lines:
     """Return the lines below the differences: the manifests to revert, and what was not compared."""
-    files: dict[tuple[str, Origin], list[str]] = {}
-    for change in settings.manifests:
-        files.setdefault((change.host, change.origin), []).append(change.file)
-    lines = [
-        ("will revert", f"{host}: {join_names(names)}, {ORIGIN_PHRASES[origin]}")
-        for (host, origin), names in files.items()
-    ]
-    lines += _edit_lines(settings)
+    lines = list(_reverted_lines(settings))
     if settings.manifests:
         lines.append(("unchanged", "certificates, keys, kubelet and all other packages"))
     if settings.versions_differ and settings.manual_change:
         lines.append(("to revert", settings.manual_change))
     lines.append(("not compared", settings.uncompared))
     return tuple(lines)
+
+
+def _reverted_lines(settings: PlannedSettings) -> Lines:
+    files: dict[tuple[str, Origin], list[str]] = {}
+    for change in settings.manifests:
+        files.setdefault((change.host, change.origin), []).append(change.file)
+    hosts_by_text: dict[str, list[str]] = {}
+    for (host, origin), names in files.items():
+        hosts_by_text.setdefault(f"{join_names(names)}, {ORIGIN_PHRASES[origin]}", []).append(host)
+    lines = [("will revert", f"{join_names(hosts)}: {text}") for text, hosts in hosts_by_text.items()]
+    return (*lines, *_edit_lines(settings))
 
 
 def _edit_lines(settings: PlannedSettings) -> Lines:
@@ -107,11 +111,15 @@ def brief_settings_lines(settings: PlannedSettings | None) -> Lines:
 
 
 def manifest_lines(plan: Plan) -> Lines:
-    """List the manifests that a restore with `--with-settings`, or its undo, replaces."""
+    """List the manifests that a restore with `--with-settings`, or its undo, replaces.
+
+    A restore shows every edit, because a webhook may have changed the mirror pod from which a manifest is derived.
+    """
+    if not plan.is_undo:
+        return _reverted_lines(plan.settings) if plan.settings else ()
     hosts_by_files: dict[str, list[str]] = {}
     for step in plan.steps_named(StepName.COMMIT_MANIFESTS):
         if isinstance(step.act, Script):
             hosts_by_files.setdefault(", ".join(step.act.values["files"]), []).append(step.host)
-    state = "from before the restore" if plan.is_undo else "of the snapshot"
-    texts = [f"{join_names(hosts)} will get the {files} {state}" for files, hosts in hosts_by_files.items()]
-    return labelled("manifests", texts)
+    texts = [f"{join_names(hosts)}: {files}, as before the restore" for files, hosts in hosts_by_files.items()]
+    return tuple(("will revert", text) for text in texts)

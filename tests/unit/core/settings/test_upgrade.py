@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from itertools import product
 
 import pytest
 import yaml
@@ -13,14 +14,23 @@ from orchestrator.app.session.snapshot_settings import SettingsReader
 from orchestrator.app.sources.archives import Archive
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.checks import settings as checks
-from orchestrator.core.checks.old_settings import check_mirror_pods, check_same_place
+from orchestrator.core.checks.old_settings import (
+    check_encryption_after_rollback,
+    check_encryption_stays,
+    check_mirror_pods,
+    check_same_place,
+)
+from orchestrator.core.hosts.encryption import EncryptionRule
 from orchestrator.core.hosts.kubelet import Kubelet
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.plan import PlanKind
-from orchestrator.core.model.settings import Origin, PlannedSettings
+from orchestrator.core.model.settings import ManifestChange, Origin, PlannedSettings
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.manifests import with_returned_manifests
+from orchestrator.core.plans.master import RunHost
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.plan.settings import settings_heading
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.runs.choices import with_overrides_of
 from orchestrator.core.runs.unresumable import take_over_command
 from orchestrator.core.settings.old_manifests import Candidate
@@ -47,11 +57,11 @@ def running(version, *flags):
     return {"cp-2": read({FILE: api_server(version, *flags)})}
 
 
-def snapshot_of(versions):
+def snapshot_of(versions, *flags):
     """Return the settings of a snapshot whose Nodes ran these API servers."""
     reader = SettingsReader()
     for node, version in versions.items():
-        for text in (CONTROL_PLANE_MANIFESTS | {FILE: api_server(version), "etcd.yaml": manifest()}).values():
+        for text in (CONTROL_PLANE_MANIFESTS | {FILE: api_server(version, *flags), "etcd.yaml": manifest()}).values():
             pod = yaml.safe_load(text)
             pod["metadata"]["name"] += f"-{node}"
             pod["metadata"] |= {"uid": "1", "annotations": {"kubernetes.io/config.mirror": "1"}}
@@ -162,6 +172,42 @@ def test_plan_shows_the_differences_and_the_way_back(distro, advice, printed):
     assert advice in text
     assert ("--with-settings" in text) == (distro is KUBEADM)
     assert b"SECRET" not in plan.text
+
+
+ENCRYPTING = "--encryption-provider-config=/etc/kubernetes/keys.yaml"
+
+
+@pytest.mark.parametrize(("before", "after"), list(product([(), (ENCRYPTING,)], repeat=2)))
+def test_either_direction_warns_if_it_ends_encryption_at_rest(before, after):
+    current = running("1.34.3", *before)
+    restored = running("1.33.4", *after)
+    settings = compare_with_snapshot(snapshot_of({"cp-2": "1.33.4"}, *after), INVENTORY, current, KUBEADM)
+
+    in_restore = list(check_encryption_stays(current["cp-2"], restored["cp-2"]))
+    in_rollback = list(check_encryption_after_rollback(settings, current["cp-2"]))
+
+    assert len(in_restore) == (before > after)
+    assert len(in_rollback) == (after > before)
+
+
+def test_a_configuration_that_writes_with_identity_ends_encryption():
+    def with_providers(*names):
+        facts = running("1.34.3", ENCRYPTING)["cp-2"]
+        rule = EncryptionRule.of(["secrets"], [(name, "") for name in names])
+        return builders.altered(facts, trust=replace(facts.member.trust, encryption=(rule,)))
+
+    (finding,) = check_encryption_stays(with_providers("kms a", "identity"), with_providers("identity", "kms a"))
+    assert finding.what.startswith("encryption at rest will end")
+
+
+def test_a_rollback_lists_the_manifests_that_it_reverts():
+    restore = builders.plan()
+    change = ManifestChange(host="master-1", file=FILE, origin=Origin.KUBEADM, sha256="0", size_bytes=1)
+    hosts = [RunHost(restore.inventory.host("master-1"), "undo")]
+    commit = with_returned_manifests(restore.phase(PhaseName.COMMIT), hosts, [change], restore.run, is_abort=False)
+    rollback = restore.model_copy(update={"kind": PlanKind.ROLLBACK, "undoes": restore.run, "phases": (commit,)})
+
+    assert ("will revert", f"master-1: {FILE}, as before the restore") in summary_lines(rollback)
 
 
 def test_way_back_from_a_failed_rollback_brings_the_old_manifests_again():
