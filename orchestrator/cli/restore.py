@@ -118,9 +118,7 @@ def plan(
     gone: options.Gone = None,
     take_over: options.TakeOver = "",
     diff: options.Diff = False,
-    summary: Annotated[
-        bool, typer.Option("--summary", description="Show the phases without their steps (the default).")
-    ] = False,
+    summary: Annotated[bool, typer.Option("--summary", description="Show only the summary (the default).")] = False,
     detailed_exitcode: Annotated[
         bool, typer.Option("--detailed-exitcode", description="Exit with 2 on success, as Terraform does for changes.")
     ] = False,

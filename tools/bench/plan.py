@@ -140,8 +140,8 @@ def compare_moved(inventory: Path, snapshot: Path, homes: Path) -> None:
         # In the repository, `python -m` would import this checkout instead of the release.
         return name, measure_command([*laptop.program, *plan, "--quiet"], laptop.environment(), laptop.home)
 
-    shown = current.run(*plan)
-    print(shown.out.partition("\nPlan: ")[2] or shown)
+    print(current.run(*plan))
+    shown = current.run(*plan, "--steps")
     kept = re.search(r"([0-9,]+) pods that only moved", " ".join(shown.out.split()))
     if kept is None or int(kept[1].replace(",", "")) <= 2 * TEAMS:
         raise SystemExit("the plan does not keep the moved pods, so its time would mean nothing")

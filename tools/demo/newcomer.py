@@ -67,7 +67,7 @@ def restore(cluster: Cluster, snapshot: Path) -> None:
     operator.run_command(f"init root@{cluster.masters[0].address} --name {NAME}", 0, "orchestrator.yml", "next")
     operator.run_command("check", 0, "etcd has no quorum")
     saving = ("next: orchestrator restore", "--at end", "or: orchestrator restore")
-    operator.run_command("plan --snapshot backup.db", 0, "point of no return", "outage", *saving)
+    operator.run_command("plan --snapshot backup.db", 0, "lost", "outage", "undo", *saving)
     with operator.start_command(
         "restore --snapshot backup.db", 130, "interrupted", "next: orchestrator resume"
     ) as terminal:

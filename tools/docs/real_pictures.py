@@ -69,12 +69,9 @@ def lose_quorum(real: RealCluster) -> None:
 
 
 def draw_plan(laptop: Laptop) -> None:
-    """Draw the summary with which a plan ends."""
+    """Draw a whole plan, without the progress that precedes it."""
     command = f"plan -i {INVENTORY} --snapshot {BACKUP}"
-    lines = type_command(laptop, f"orchestrator {command}")
-    (start,) = [number for number, line in enumerate(lines) if line.plain.startswith("Plan: ")]
-    summary = [Text("...") if "listed above" in line.plain else line for line in lines[start:]]
-    draw_lines(summary, "plan", command)
+    draw_lines(type_command(laptop, f"orchestrator {command} -q"), "plan", command)
 
 
 def main() -> None:

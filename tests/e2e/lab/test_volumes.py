@@ -94,7 +94,7 @@ def test_abort_undoes_hook_that_failed_on_one_master(
     backup = truth.back_up(hooked, tmp_path / "backup.db")
     assert_missing_hook_is_detected_before_any_change(hooked, laptop, backup, with_hook)
     hook_inventory = with_hook({"hook": [HOOK, "two words"], "on": "masters", "undo": [UNDO], "timeout_s": 60})
-    shown = laptop.run("plan", "-i", hook_inventory, "--snapshot", backup.path, *QUORUM)
+    shown = laptop.run("plan", "-i", hook_inventory, "--snapshot", backup.path, *QUORUM, "--steps")
     words = " ".join(shown.out.split())
     assert f"{HOOK} 'two words'" in words and "ORCHESTRATOR_SNAPSHOT_SHA256" in words, shown
     assert "pv-1 (ebs.csi.aws.com vol-0a, PVC shop/data)" in words, shown

@@ -104,7 +104,7 @@ def test_restore_and_its_rollback_are_resumed_from_fresh_laptops(scene, apps, la
                 scene.crash_when_api_is_back(process)
             with verdict.requires("the command that status prints releases a parked pod"):
                 release_queue_by_hand(scene, apps, laptop)
-            restored = Laptop(tmp_path / "fourth", None).run(*resume)
+            restored = Laptop(tmp_path / "fourth", None).run(*resume, "-v")
             assert restored.code == 21, restored
             evaluators = Evaluators(apps, timeline, mounts, effects(planned))
             evaluators.evaluate(verdict)

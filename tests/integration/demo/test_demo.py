@@ -90,7 +90,7 @@ def test_restore_typed_by_hand(directory: Path) -> None:
     assert process.returncode == 0, output
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
     assert re.search(r"restore +\S+ ago +complete", output)  # `status` lists the run like any other
-    assert "Roll back a restore on demo" in output
+    assert re.search(r"Roll back run \S+ on demo", output)
 
 
 def test_newcomer_restores_without_reading_the_docs(directory: Path) -> None:

@@ -30,7 +30,7 @@ def test_nothing_reboots_and_a_resume_keeps_the_default(policies, restart):
         write_policies(site, policies)
         await site.back_up()
         await restore_until_staged(site)
-        assert dict(summary_lines(site.shown_plan))["reboots"].startswith("none")
+        assert "no reboot" in dict(summary_lines(site.shown_plan))["outage"]
         assert "blind-pods" not in {finding.name for finding in site.shown_plan.findings}
 
         resumed = await site.resume()

@@ -14,8 +14,8 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled
 from orchestrator.core.text import MAX_LISTED, name_first
 
-USUAL_EFFECTS = 3
-"""The summary describes this many effects, and more only if more different harms remain."""
+MAX_FULL_EFFECTS = 3
+"""More effects than this are grouped."""
 _OPENING_WORDS = 3
 _DISRUPTIONS = {
     EffectKind.SERVICE_DOWN: "without endpoints for a while",
@@ -82,29 +82,26 @@ def _describe_worst(applications: Applications) -> list[str]:
     return describe_worst([effect for effect in applications.effects if effect not in harmless])
 
 
-def describe_worst(effects: Sequence[Effect], remark: str = "", usual_count: int = USUAL_EFFECTS) -> list[str]:
+def describe_worst(effects: Sequence[Effect], remark: str = "") -> list[str]:
     """Return the lines for effects that are sorted worst first."""
-    groups = _group_alike(effects)
-    counts = _share_lines(groups, usual_count)
-    shown = []
-    unnamed: Counter[EffectKind] = Counter()
+    if len(effects) <= MAX_FULL_EFFECTS:
+        return describe_effects(effects, remark)
     lines = []
-    for group, count in zip(groups, counts, strict=True):
-        others = group[count:]
-        kind = group[0].kind
-        if kind in _DISRUPTIONS or not others:
-            shown += group[:count]
-            unnamed[kind] += len(others)
-            continue
-        # This line must end with the others, so it cannot take in another effect on its object.
-        lines += describe_effects(shown, remark)
-        shown = []
-        lines += describe_effects(group[:count], remark)
-        lines[-1] += f"; likewise {_name_others(others)}"
-    lines += describe_effects(shown, remark)
-    if rest := [f"{count:,} {_DISRUPTIONS[kind]}" for kind, count in unnamed.items() if count]:
-        lines.append(f"and {unnamed.total():,} more: {', '.join(rest)}")
+    for first, *others in _group_alike(effect for effect in effects if effect.kind not in _DISRUPTIONS):
+        (line,) = describe_effects([first], remark)
+        lines.append(f"{line}; likewise {_name_others(others)}" if others else line)
+    if disruptions := [effect for effect in effects if effect.kind in _DISRUPTIONS]:
+        lines.append(_describe_disruptions(disruptions))
     return lines
+
+
+def _describe_disruptions(effects: Sequence[Effect]) -> str:
+    """Name an object for the worst kind, and count the other kinds."""
+    worst = effects[0].kind
+    subjects = [effect.subject for effect in effects if effect.kind is worst]
+    counts = Counter(effect.kind for effect in effects if effect.kind is not worst)
+    others = [f"{count:,} {_DISRUPTIONS[kind]}" for kind, count in counts.items()]
+    return "; ".join((f"{name_first(subjects)}: {_DISRUPTIONS[worst]}", *others))
 
 
 def _group_alike(effects: Iterable[Effect]) -> list[list[Effect]]:
@@ -116,17 +113,6 @@ def _group_alike(effects: Iterable[Effect]) -> list[list[Effect]]:
             key = effect
         groups.setdefault(key, []).append(effect)
     return list(groups.values())
-
-
-def _share_lines(groups: Sequence[Sequence[Effect]], usual_count: int) -> list[int]:
-    """Return how many effects of each group to describe. The groups take turns for the spare lines."""
-    counts = [0 if group[0].kind in _DISRUPTIONS else 1 for group in groups]
-    for turn in range(usual_count):
-        for index, group in enumerate(groups):
-            has_room = sum(counts) < usual_count
-            if has_room and counts[index] == turn < len(group):
-                counts[index] += 1
-    return counts
 
 
 def _name_others(effects: Sequence[Effect]) -> str:

@@ -158,19 +158,19 @@ def describe_briefly(plan: Plan, losses: Sequence[str], since: str | None) -> li
 
 
 def _name_worst(summary: LossSummary) -> str:
-    """Return a sentence such as `deletes secret shop/key, 13 configmaps such as shop/cart; reverts role shop/ci`."""
-    clauses = []
-    for change, verb in _CHANGE_VERBS.items():
-        if phrases := [_name_objects(row, change) for row, its_change in summary.worst if its_change is change]:
-            clauses.append(f"{verb} {', '.join(phrases)}")
-    return "; ".join(clauses)
+    """Return a sentence such as `deletes 4 secrets such as shop/key, 13 configmaps; reverts role shop/ci`."""
+    phrases_by_change: dict[ChangeKind, list[str]] = {}
+    for number, (row, change) in enumerate(summary.worst):
+        has_example = number == 0 or row.resource == _NAMESPACES
+        phrases_by_change.setdefault(change, []).append(_name_objects(row, change, has_example=has_example))
+    return "; ".join(f"{_CHANGE_VERBS[change]} {', '.join(phrases)}" for change, phrases in phrases_by_change.items())
 
 
-def _name_objects(row: ResourceCost, change: ChangeKind) -> str:
+def _name_objects(row: ResourceCost, change: ChangeKind, *, has_example: bool) -> str:
     changes = row.changes(change)
     resource = agree(changes.total, singular_resource(row.resource), row.resource)
     if changes.total == len(changes.names) <= _MAX_NAMED:
         return f"{resource} {' and '.join(changes.names)}"
-    if changes.names:
+    if changes.names and has_example:
         return f"{changes.total:,} {resource} such as {changes.names[0]}"
     return f"{changes.total:,} {resource}"

@@ -82,7 +82,7 @@ def _other_edits(plan: Plan) -> str | None:
     runs = [f"Job {write.name}" for write in others if write.kind is WriteKind.SUSPEND_JOB]
     parts = []
     if pvcs:
-        parts.append(f"reserves the PV of {name_first(pvcs)}")
+        parts.append(f"reserves a PV until you recreate {name_first(pvcs)}")
     if runs:
         parts.append(f"suspends {name_first(runs)}")
     count = len(others) - len(pvcs) - len(runs)

@@ -312,9 +312,11 @@ def _outage_lines(plan: Plan) -> Lines:
         parts[0] += ", plus the time for the volumes"
     if estimate.pods_s:
         parts.append(f"pods may take up to {format_duration(estimate.pods_s)} of that to stop")
-    if plan.snapshot and not stops_workers_pods(plan):
+    if plan.snapshot and any(map(restarts_containers, plan.steps_in(PhaseName.WORKERS))):
+        parts.append("no reboot, but every container on the workers restarts")
+    elif plan.snapshot and not reboots_workers(plan):
         parts.append("no reboot")
-    parts.append(f"the whole run takes about {total}")
+    parts.append(f"the run takes {total}")
     return (("outage", "; ".join(parts)),)
 
 
@@ -329,10 +331,8 @@ def _worker_lines(plan: Plan) -> Lines:
 
 
 def _reboot_lines(plan: Plan) -> Lines:
-    """Warn if the run stops the workers' pods. With a revision bump, also suggest a gentler policy."""
+    """Warn if the run reboots workers. With a revision bump, also suggest a gentler policy."""
     phase = plan.phase(PhaseName.WORKERS)
-    if plan.snapshot and phase and any(map(restarts_containers, phase.steps)):
-        return (("reboots", "none, but every container on the workers will restart"),)
     if phase is None or not reboots_workers(plan):
         return ()
     workers = pluralize(len(restarted_workers(plan)), "worker")

@@ -78,4 +78,4 @@ def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
     worst, *others = worst_first
     counts = Counter(write.kind for write in others)
     rest = ", ".join(pluralize(count, _ORDINARY[kind]) for kind, count in counts.items())
-    return (*_with_commands(write_releases([worst])), (_LABEL, f"and in the report: {rest}"))
+    return (*_with_commands(write_releases([worst])), (_LABEL, f"the report has the commands for the rest: {rest}"))

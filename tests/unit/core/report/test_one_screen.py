@@ -1,0 +1,141 @@
+"""An ordinary plan and its result each fit one screen in a cluster of any size, and no danger is folded."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from harness.next_steps import render_after
+from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.adapters.screen.result_tables import print_result
+from orchestrator.adapters.templates import read_templates
+from orchestrator.core.model.applications import (
+    Applications,
+    Effect,
+    EffectKind,
+    Protection,
+    ProtectiveWrite,
+    SuspensionCause,
+    WriteKind,
+)
+from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.model.leaders import Leader, LeaderAction, SystemName
+from orchestrator.core.report.plan.overview import PlanPreview
+from orchestrator.core.report.plan.summary import summary_lines, warning_lines
+from orchestrator.core.report.runbook.page import escape_markdown, runbook_markdown
+from orchestrator.core.report.runs.result import CompletedRun
+from orchestrator.errors import suggest_command
+from tests.support import builders
+from tests.unit.core.report.busy_cluster import ordinary_health, ordinary_plan, ready_api
+from tests.unit.core.report.sample_run import good_result
+
+WIDTH = 100
+PROMPT_LINES = 2
+"""The question, and the empty line above it."""
+REPORT = f"/home/ops/.local/state/orchestrator/prod-1/{builders.RUN}/report.html"
+PASSING = (EffectKind.SERVICE_DOWN, EffectKind.ALL_REPLICAS_STOP, EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
+
+
+def preview(plan, **fields):
+    saving = suggest_command("plan", snapshot="backup.db", at="end") if plan.loses_savable_writes else None
+    return PlanPreview(plan, saving_step=saving, now_utc=plan.made_at_utc, render=render_after(), **fields)
+
+
+def completed(plan, workloads=30):
+    health = ordinary_health(workloads)
+    return CompletedRun(
+        plan, good_result(), 71.0, served=ready_api(), health=health, report=REPORT, render=render_after()
+    )
+
+
+def with_writes(plan, *writes):
+    return plan.model_copy(
+        update={"protection": Protection(base_sha256="0", writes=(*plan.protective_writes, *writes))}
+    )
+
+
+@pytest.mark.parametrize("has_quorum", [False, True])
+@pytest.mark.parametrize("workloads", [30, 3000])
+def test_an_ordinary_plan_and_its_result_fit_one_screen(workloads, has_quorum, printed):
+    plan = ordinary_plan(workloads, has_quorum=has_quorum)
+
+    shown = printed(print_plan, preview(plan), width=WIDTH).splitlines()
+    result = printed(print_result, completed(plan, workloads), width=WIDTH).splitlines()
+
+    assert len(plan.protective_writes) > workloads // 3
+    assert len(shown) + PROMPT_LINES <= 24
+    assert len(result) <= 16
+
+
+def test_verbose_lists_what_is_folded(printed):
+    plan = ordinary_plan(30, has_quorum=True)
+
+    shown = printed(print_plan, preview(plan, verbose=1), width=1000)
+    result = printed(print_result, replace(completed(plan), is_verbose=True), width=1000)
+
+    assert [effect for effect in plan.applications.effects if effect.what not in shown] == []
+    assert [write for write in plan.protective_writes if write.name not in shown] == []
+    assert builders.DATA in result
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_no_kind_of_harm_hides_behind_others(seed):
+    chance = random.Random(seed)
+    kinds = sorted(chance.sample(list(EffectKind), chance.randint(1, 12)), key=list(EffectKind).index)
+    effects = []
+    for kind in kinds:
+        subjects = [f"Job shop/{kind}-{number}" for number in range(chance.choice([1, 2, 40]))]
+        effects += [Effect(kind=kind, subject=subject, what=f"suffers <{kind}>") for subject in subjects]
+    plan = builders.plan().model_copy(update={"applications": Applications(effects=tuple(effects))})
+
+    text = str(summary_lines(plan))
+
+    assert [kind for kind in kinds if kind not in PASSING and f"<{kind}>" not in text] == []
+
+
+@pytest.mark.parametrize("count", [1, 25])
+def test_lasting_suspensions_and_fences_are_never_cut(count, printed):
+    names = [f"shop/n{number}x" for number in range(count)]
+    cron_jobs = [ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=f"{name}-backup") for name in names]
+    job = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="", cause=SuspensionCause.UNKNOWN, awaits_operator=True)
+    jobs = [job.model_copy(update={"name": f"{name}-pay"}) for name in names]
+    leader = Leader(system=SystemName.CLOUDNATIVE_PG, kind="Cluster", name="", action=LeaderAction.FENCED)
+    leaders = tuple(leader.model_copy(update={"name": f"{name}-db"}) for name in names)
+    plan = with_writes(ordinary_plan(3000, has_quorum=True), *cron_jobs, *jobs)
+    plan = plan.model_copy(update={"applications": plan.applications.model_copy(update={"leaders": leaders})})
+
+    shown = printed(print_plan, preview(plan), width=WIDTH)
+    result = printed(print_result, completed(plan), width=WIDTH)
+
+    for held in (*cron_jobs, *jobs, *leaders):
+        assert held.name in shown
+        assert held.name in result
+
+
+def test_a_check_of_another_release_is_shown():
+    finding = Finding(name="unheard-of", severity=Severity.WARN, host="master-2", what="it hums", remedy="listen")
+    plan = builders.plan().model_copy(update={"findings": (finding,)})
+
+    assert warning_lines(plan) == (("warning", "master-2: it hums; listen [unheard-of]"),)
+
+
+def test_a_saved_plan_has_its_age_and_that_of_its_snapshot(printed):
+    plan = ordinary_plan(30, has_quorum=True)
+
+    shown = printed(print_plan, replace(preview(plan), now_utc="2026-11-23T03:10:07Z"), width=200)
+
+    assert "This plan and its counts are 24h old." in shown
+    assert ", 26h02m old, verified" in shown
+    assert "everything since 2026-11-22T01:08:01Z: " in shown
+
+
+def test_the_runbook_has_the_whole_summary_and_the_plan_names_it(printed):
+    plan = ordinary_plan(30, has_quorum=True)
+    gap = "changes made after this plan"
+    plan = plan.model_copy(update={"protection": plan.protection.model_copy(update={"gaps": (gap,)})})
+
+    page = runbook_markdown(plan, read_templates(), "restore.md")
+
+    assert f"cannot protect {gap}" in page
+    assert [effect for effect in plan.applications.effects if escape_markdown(effect.what) not in page] == []
+    assert "restore.md" in printed(print_plan, preview(plan, runbook="restore.md"))
