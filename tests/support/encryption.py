@@ -11,6 +11,7 @@ from nacl.secret import SecretBox
 
 OLD_KEY = b"o" * 32
 NEW_KEY = b"n" * 32
+CIPHERS = ("aescbc", "aesgcm", "secretbox")
 
 
 def rule(*secrets: bytes, provider: str = "aescbc", name: str = "key1", resource: str = "secrets") -> dict[str, object]:
@@ -35,3 +36,14 @@ def encrypt(path: bytes, plain: bytes, secret: bytes, provider: str = "aescbc", 
         cipher = Cipher(algorithms.AES(secret), modes.CBC(nonce[:16])).encryptor()
         data = nonce[:16] + cipher.update(padder.update(plain) + padder.finalize()) + cipher.finalize()
     return f"k8s:enc:{provider}:v1:{name}:".encode() + data
+
+
+def decrypt(path: bytes, value: bytes, secret: bytes) -> bytes:
+    _, _, provider, _, _, data = value.split(b":", 5)
+    if provider == b"aesgcm":
+        return AESGCM(secret).decrypt(data[:12], data[12:], path)
+    if provider == b"secretbox":
+        return SecretBox(secret).decrypt(data)
+    unpadder = PKCS7(128).unpadder()
+    cipher = Cipher(algorithms.AES(secret), modes.CBC(data[:16])).decryptor()
+    return unpadder.update(cipher.update(data[16:]) + cipher.finalize()) + unpadder.finalize()

@@ -10,6 +10,7 @@ from urllib.parse import quote
 from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
+from orchestrator.app.runs.seen_gaps import mark_gaps_seen, were_gaps_seen
 from orchestrator.app.runs.waiting import find_blind_nodes, find_released
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
@@ -63,9 +64,20 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
 
     Return None if no API server can be queried, and there is neither a workload nor a later write to report.
     """
+    if disks.lacking_keys and await were_gaps_seen(cluster, run.plan):
+        disks.lacking_keys.clear()
+    health = await _await_applications(cluster, run, disks)
+    if disks.lacking_keys and run.error is None:  # another error would take the place of their tasks
+        await mark_gaps_seen(cluster, run.plan, disks.attempt)
+    return health
+
+
+async def _await_applications(cluster: Cluster, run: CompletedRun, disks: RunDisks) -> ApplicationHealth | None:
     if not run.served or not run.served.fully_queried:
         reason = "workloads and webhooks: no API server could be queried"
-        if not (ready_workloads(run.plan) or disks.written or disks.work.writes or disks.work.gaps):
+        if not (
+            ready_workloads(run.plan) or disks.written or disks.work.writes or disks.work.gaps or disks.lacking_keys
+        ):
             return None
         return _with_later_writes(ApplicationHealth(unchecked=(reason,)), disks)
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
@@ -103,6 +115,7 @@ def _with_later_writes(health: ApplicationHealth, disks: RunDisks) -> Applicatio
         "later_writes": (*disks.written, *later_write_lines(disks.work.writes)),
         "later_protections": disks.work.writes,
         "unprotected": disks.work.gaps,
+        "lacking_keys": tuple(dict.fromkeys(disks.lacking_keys)),
     }
     return health.model_copy(update=changes)
 

@@ -33,7 +33,7 @@ class RunDisks:
     """``open`` has the disks that the restored data does not record correctly.
 
     ``written`` describes what the run has changed beyond its plan's steps. ``work`` has its writes to Jobs, CronJobs
-    and PVs.
+    and PVs. ``lacking_keys`` is as in `ApplicationHealth`.
     """
 
     def __init__(self, cluster: Cluster, plan: Plan, attempt: str) -> None:
@@ -46,6 +46,7 @@ class RunDisks:
         self.written: list[str] = []
         self.unchecked: list[str] = []
         self.work = LaterWork()
+        self.lacking_keys = list(plan.applications.lacking_keys if plan.applications else ())
         self.absent_nodes: set[str] = set()
         self.departed_nodes: list[str] = []
 
@@ -73,12 +74,14 @@ class RunDisks:
         if isinstance(work, Unavailable):
             work = LaterWork(gaps=(describe_unknown_work(self._plan, work.reason),))
         self.work = work
+        self.lacking_keys += work.lacking_keys
         later = await optional(correct_later_moves(self._cluster, self._plan, self.attempt, late), QUERY_S)
         if isinstance(later, Unavailable):
             self.unchecked.append(f"a disk that moved after the plan may be mounted wrongly: {later.reason}")
         else:
             self.open += [moved for moved in later.moved_disks if moved.is_open]
             self.written += [describe_later_record(moved) for moved in later.moved_disks if moved.recorded is not None]
+            self.lacking_keys += later.lacking_keys
             self.unchecked += [f"disks moved after the plan; {line}" for line in later.unknown]
 
     async def detach_meanwhile(self, result: RunResult) -> None:

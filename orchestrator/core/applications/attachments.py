@@ -115,7 +115,9 @@ class AttachmentForecast:
         is_corrected = self._input.scope.corrections and has_source
         if is_corrected and self._lacks_key(writes):
             is_corrected = False
-            self.lacking_keys.append(f"the attachment of PV {volume or disk.handle}")
+            # If the leases are unreadable too, the snapshot has no time, and every mount looks newer than it.
+            if self._input.snapshot_s or set(stale) != set(newer):
+                self.lacking_keys.append(f"the attachment of PV {volume or disk.handle}")
         recorded = stale
         if is_corrected:
             self.writes += writes

@@ -23,12 +23,16 @@ from orchestrator.kubernetes.volumes import read_volume
 
 
 class AttachmentRecord(NamedTuple):
-    """A VolumeAttachment. ``device`` tells the driver where to find the disk, and is None during a change."""
+    """A VolumeAttachment. ``device`` tells the driver where to find the disk, and is None during a change.
+
+    Without its key, a live record is only known to be the snapshot's if it ``has_same_bytes``.
+    """
 
     volume: str = ""
     created_s: float = 0
     device: dict[str, str] | None = None
     is_readable: bool = True
+    has_same_bytes: bool = False
 
     @property
     def names_no_device(self) -> bool:
@@ -122,7 +126,7 @@ class DiskLocator:
 
     def _recognize(self, unreadable: set[str]) -> None:
         """Find the encrypted VolumeAttachments by their names."""
-        live_names = self._input.live.names(ATTACHMENT) if self._input.live else ()
+        live = self._input.live
         stored = (csi_disk(self._input.snapshot, name) for name in self._input.snapshot.names(VOLUME))
         for disk in {*self.evidence, *filter(None, stored)}:
             by_node = self.evidence[disk]
@@ -133,7 +137,11 @@ class DiskLocator:
                 if name in unreadable:
                     record = AttachmentRecord(device={}, is_readable=False)
                     by_node[node].stored = record
-                    by_node[node].live = record if name in live_names else None
+                    if live and name in live.names(ATTACHMENT):
+                        is_same = live.value(ATTACHMENT, name) == self._input.snapshot.value(ATTACHMENT, name)
+                        by_node[node].live = record._replace(has_same_bytes=is_same)
+                    else:
+                        by_node[node].live = None
 
     def volume_names(self, disk: CsiDisk) -> Iterator[str]:
         for evidence in self.evidence[disk].values():
@@ -170,7 +178,8 @@ class DiskLocator:
         if has_stayed and newest is None:
             return None  # the mount has outlived a forced detach
         # A pod that has restarted in place may have got its disk as another device, unless a record shows otherwise.
-        is_confirmed = newest is not None and newest.is_readable and (self._is_current or newest.names_no_device)
+        is_known = newest is not None and (newest.is_readable or newest.has_same_bytes)
+        is_confirmed = newest is not None and is_known and (self._is_current or newest.names_no_device)
         is_unchanged = (has_stayed or is_confirmed) and _agree(evidence.stored, newest)
         return DiskLocation(True, max(use.since_s for use in mounts), is_unchanged, node)
 

@@ -53,6 +53,7 @@ class ApplicationHealth(Frozen):
         later_writes: What the run has changed beyond the plan's steps, for people.
         later_protections: Its writes to the Jobs, CronJobs and PVs that changed after the plan.
         unprotected: What changed after the plan and could not be protected, in sentences.
+        lacking_keys: What a missing encryption key has left unedited. Empty once a run has exited with 21 for it.
         released: The fenced databases and the suspended Jobs that the operator has since released or deleted.
         blind_nodes: The Nodes whose kubelets run, but miss every change until they are rebooted.
     """
@@ -69,6 +70,7 @@ class ApplicationHealth(Frozen):
     later_writes: tuple[str, ...] = ()
     later_protections: tuple[ProtectiveWrite, ...] = ()
     unprotected: tuple[str, ...] = ()
+    lacking_keys: tuple[str, ...] = ()
     released: tuple[str, ...] = ()
     blind_nodes: tuple[str, ...] = ()
 

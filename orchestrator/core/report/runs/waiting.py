@@ -1,6 +1,6 @@
 """The error of a run whose data is right, but after which something waits for the operator."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases, unreleased_writes
@@ -48,6 +48,7 @@ def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
     failing += [f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back]
     nodes = [f"Node {name}" for name in health.blind_nodes]
     names_by_task = {"choose the primary of": databases, "resume or delete": jobs, "fix": failing, "reboot": nodes}
+    names_by_task["check what a missing encryption key has left unprotected:"] = list(health.lacking_keys)
     return [printable(f"{task} {join_names(names)}") for task, names in names_by_task.items() if names]
 
 
@@ -64,6 +65,7 @@ def _tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
     yield from _as_tasks(map(webhook_command, health.failing_webhooks))
     yield from _as_tasks(leader_commands(fenced_databases(plan, health), health.reset_delays))
     yield from _job_tasks(plan, health)
+    yield from _unedited_tasks(health.lacking_keys)
     for workload in health.not_back[:MAX_LISTED]:
         subject = f"{workload.kind} {workload.namespace}/{workload.name}"
         yield Task(f"Fix {subject}. This shows why it is not ready:", investigate_workload(workload))
@@ -79,6 +81,22 @@ def _job_tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
         yield from _as_tasks(suspended_job_commands(write))
     if others := [write.name for write in writes[MAX_LISTED:]]:
         yield Task(f"These Jobs are suspended too, and the report has their commands: {', '.join(others)}")
+
+
+def _unedited_tasks(subjects: Sequence[str]) -> Iterator[Task]:
+    jobs = [subject for subject in subjects if subject.startswith("Job ")]
+    volumes = [subject for subject in subjects if subject.startswith("PV ")]
+    attachments = [subject for subject in subjects if not subject.startswith(("Job ", "PV "))]
+    if jobs:
+        sentence = f"Finished work may run again in {join_names(jobs)}. Suspend or delete what must not:"
+        yield Task(printable(sentence), suggest_external("kubectl", "get", "jobs", "--all-namespaces"))
+    if volumes:
+        risk = "may be missing, get deleted, or be bound to another PVC"
+        sentence = f"{join_names(volumes)} {risk}. Check the claims and the reclaim policies:"
+        yield Task(printable(sentence), suggest_external("kubectl", "get", "persistentvolumes"))
+    if attachments:
+        sentence = f"A pod may mount the wrong disk through {join_names(attachments)}. Compare with the storage:"
+        yield Task(printable(sentence), suggest_external("kubectl", "get", "volumeattachments"))
 
 
 def _as_tasks(commands: Iterable[tuple[str, str]]) -> Iterator[Task]:

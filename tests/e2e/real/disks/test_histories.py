@@ -42,7 +42,7 @@ def lab(real):
 
 @pytest.fixture
 def encrypted_objects(lab):
-    """A restore cannot edit encrypted objects, so the next test gets a new cluster."""
+    """The objects stay encrypted, so the next test gets a new cluster."""
     real = lab.real
     (master,) = real.hosts.masters
     edits.encrypt(real, master.name, "*.*", os.urandom(32))
@@ -195,8 +195,8 @@ def test_disks_move_between_plan_and_apply(lab, laptop):
 
 
 @pytest.mark.usefixtures("encrypted_objects")
-def test_with_encrypted_records_the_workload_is_unconfirmed_and_the_printed_commands_repair_a_wrong_mount(lab, laptop):
-    """Two disks exchange their slots, so their pods start. The slot of the third disk is empty."""
+def test_encrypted_records_are_corrected(lab, laptop):
+    """Two disks exchange their slots, so their pods would start on the wrong disk. The third disk's slot is empty."""
     returning = {"orders": "worker-1", "ledger": "worker-1"}
     at_backup = returning | {"search": "worker-2"}
     steps = (Step(Action.MOVE, dict.fromkeys(at_backup, "worker-3")), Step(Action.MOVE_BACK, returning))
@@ -204,11 +204,8 @@ def test_with_encrypted_records_the_workload_is_unconfirmed_and_the_printed_comm
 
     result = trial.run("restore", *trial.play())
 
-    assert {workload["name"] for workload in result["applications"]["unconfirmed"]} == set(returning)
-    assert {workload["name"] for workload in result["applications"]["not_back"]} == {"search"}
-    lab.reboot("worker-1")  # kubelet mounts the disks anew, by their records
-    lab.real.wait(lambda: "orders wrote to vol-ledger" in lab.mix_ups(), "write to the wrong disk")
-    trial.run_printed_commands(result)
+    assert not result["applications"]["lacking_keys"]
+    assert not result["applications"]["disks"]
     trial.assert_restored()
 
 
