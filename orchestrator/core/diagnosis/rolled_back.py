@@ -1,13 +1,13 @@
-"""Recognize a copy of the data that a rollback has returned to the members.
+"""Recognize a copy of the data that a rollback or an abort has returned to the members.
 
-In a restore, Kublr's agent leaves a copy of the old data in `member.old-*`. After a rollback, that copy is only the
+In a restore, Kublr's agent leaves a copy of the old data in `member.old-*`. After an undo, that copy is only the
 members' past. But its objects look like writes of its own, once the members have updated or deleted them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from orchestrator.core.diagnosis.state import Source
-from orchestrator.core.model.plan import Plan, PlanKind
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.past import PastRun
 from orchestrator.core.times import parse_timestamp
 
@@ -20,31 +20,37 @@ def members_continuing(copy: Source, members: Sequence[Source], runs: Sequence[P
 
     ``runs`` are newest first.
     """
-    rollback = _rollback_in_effect(runs)
-    if rollback is None:
-        return ()
-    restored_s = next((_planned_s(past.plan) for past in runs if past.plan.run == rollback.undoes), 0)
-    rolled_back_s = _planned_s(rollback)
-    # etcd writes to the old data until the restore stops it.
-    is_old_data = 0 < copy.created_s <= restored_s <= copy.written_s <= rolled_back_s
-    if not is_old_data:
-        return ()
-
-    def has_returned_data(member: Source) -> bool:
-        if rollback.is_edited_rollback:  # it creates new directories
-            return rolled_back_s <= member.created_s <= rolled_back_s + _ROLLBACK_S
-        return 0 < member.created_s <= restored_s
-
-    return tuple(member.address for member in members if has_returned_data(member))
+    for undo, restore in _undos_in_effect(runs):
+        if _was_left_by(copy, members, restore, undo):
+            return tuple(member.address for member in members if _has_returned_data(member, restore, undo))
+    return ()
 
 
-def _rollback_in_effect(runs: Sequence[PastRun]) -> Plan | None:
-    """Return the last run that has replaced the cluster's data, if it is a complete rollback."""
+def _undos_in_effect(runs: Sequence[PastRun]) -> Iterator[tuple[Plan, Plan]]:
+    """Yield each complete undo with its restore, back to the last run that has replaced the cluster's data."""
+    restores = {past.plan.run: past.plan for past in runs if past.plan.kind.replaces_data}
     for past in runs:
-        if past.plan.kind.replaces_data and not past.undone_by:
-            is_complete_rollback = past.plan.kind is PlanKind.ROLLBACK and not past.stopped_in
-            return past.plan if is_complete_rollback else None
-    return None
+        plan = past.plan
+        if past.undone_by:
+            continue
+        if plan.kind.reverts_a_run and plan.undoes in restores and not past.stopped_in:
+            yield plan, restores[plan.undoes]
+        if plan.kind.replaces_data:
+            return
+
+
+def _was_left_by(copy: Source, members: Sequence[Source], restore: Plan, undo: Plan) -> bool:
+    if not (0 < copy.created_s <= _planned_s(restore) and copy.written_s <= _planned_s(undo)):
+        return False
+    # etcd writes to the old data until the restore stops it, unless it has no quorum.
+    is_idle_member = not restore.had_quorum and any(copy.created_s == member.created_s for member in members)
+    return copy.written_s >= _planned_s(restore) or is_idle_member
+
+
+def _has_returned_data(member: Source, restore: Plan, undo: Plan) -> bool:
+    if undo.is_edited_rollback:  # it creates new directories
+        return _planned_s(undo) <= member.created_s <= _planned_s(undo) + _ROLLBACK_S
+    return 0 < member.created_s <= _planned_s(restore)
 
 
 def _planned_s(plan: Plan) -> float:

@@ -34,6 +34,12 @@ def run(name, planned_s, **changes):
 RESTORE = PastRun(run("1", RESTORED_S), undone_by="2")
 THROUGH_COPY = PastRun(run("2", ROLLED_BACK_S, kind=PlanKind.ROLLBACK, undoes="1"))
 PLAIN = PastRun(run("2", ROLLED_BACK_S, kind=PlanKind.ROLLBACK, undoes="1", snapshot=None))
+ABORT = PastRun(run("2", ROLLED_BACK_S, kind=PlanKind.ABORT, undoes="1", snapshot=None))
+SECOND_ABORT = [
+    PastRun(run("4", NOW_S - 500, kind=PlanKind.ABORT, undoes="3", snapshot=None)),
+    PastRun(run("3", NOW_S - 600), undone_by="4"),
+]
+IDLE = replace(ORIGINAL, copies=(replace(LEFT, written_s=RESTORED_S - 300, wal_written_s=RESTORED_S - 300),))
 
 
 def diagnose_outage(earlier, later_runs, member_data, facts=None, **changes):
@@ -61,6 +67,14 @@ def test_past_of_the_members_is_not_offered(earlier, rollback, member_data):
     assert "was replaced" not in diagnosis.text
 
 
+@pytest.mark.parametrize(
+    ("earlier", "later_runs"), [(ORIGINAL, [ABORT]), (ORIGINAL, [*SECOND_ABORT, ABORT]), (IDLE, [ABORT])]
+)
+def test_abort_returns_the_data_as_a_rollback_does(earlier, later_runs):
+    assert is_offered(diagnose_outage(earlier, [], CONTINUED))
+    assert not is_offered(diagnose_outage(earlier, later_runs, CONTINUED))
+
+
 def test_last_member_is_salvaged_without_a_question():
     survivor = {"master-1": without_quorum()["master-1"]}
     cluster = inventory().leave_out(["master-2", "master-3"])
@@ -75,6 +89,8 @@ def test_last_member_is_salvaged_without_a_question():
         pytest.param(ORIGINAL, [], CONTINUED, id="no record of a rollback"),
         pytest.param(ORIGINAL, [replace(PLAIN, stopped_in="commit")], CONTINUED, id="unfinished rollback"),
         pytest.param(RECREATED, [PastRun(run("3", ROLLED_BACK_S + 30)), THROUGH_COPY], RAISED, id="later run"),
+        pytest.param(ORIGINAL, [replace(ABORT, stopped_in="commit")], CONTINUED, id="unfinished abort"),
+        pytest.param(RESTORED_LATER, [ABORT], RAISED, id="manual restore after an abort"),
         pytest.param(RECREATED, [PLAIN], RAISED, id="manual restore after a plain rollback"),
         pytest.param(RESTORED_LATER, [THROUGH_COPY], RAISED, id="manual restore after a rollback through a copy"),
         pytest.param(ORIGINAL, [PLAIN], dated(60, 90, kept=1, updated=5), id="member has an older object"),
