@@ -188,11 +188,21 @@ _REJECTED_SETTINGS = (
 )
 
 
+def _version_to_install(message: str) -> str:
+    """Tell a master that has missed an upgrade from one that was upgraded too early."""
+    if _says(message, "lower than determined cluster version|cannot be downgraded|downgrade storage"):
+        needed = re.search(r"determined.cluster.version\W+([0-9]+\.[0-9]+)", message)
+        return f"upgrade it to {needed[1] if needed else 'the version that wrote the data'}"
+    if _says(message, "v2store content|missing confstate|downgrade is enabled"):
+        return "revert to the previous version"
+    return "use the version that the cluster last ran"
+
+
 def _settings_fault(subject: Subject, message: str) -> Cause | None:
     name = subject.component
     settings = subject.settings
     if _says(message, "downgrade|storage schema|v2store content|incompatible with current"):
-        remedy = f"revert to the previous version, in {settings}"
+        remedy = f"{_version_to_install(message)}, in {settings}"
         return subject.blame_settings(f"this version of {name} cannot run on the data", remedy)
     if _says(message, r"encryption|transformer|\.providers\["):
         remedy = f"correct the file named in {settings}"
