@@ -24,6 +24,7 @@ from orchestrator.core.hosts.discovery import (
     discover_hosts,
     known_members,
     members_with_stored,
+    moved_master_notes,
     recorded_members,
     unstarted_member_notes,
 )
@@ -112,7 +113,7 @@ async def discover_cluster(
         members = topology.members
         is_reinstalled = await _is_empty(cluster, facts)
         hosts = discover_hosts(facts, login.address, members, topology.nodes, is_empty=is_reinstalled)
-    unknown += unstarted_member_notes(members)
+    unknown += unstarted_member_notes(members) + moved_master_notes(facts)
     if is_reinstalled:
         _require_recorded_master(first, hosts.masters, members)
         unknown += ("whether the other hosts still have the snapshot's addresses: correct any that have changed",)

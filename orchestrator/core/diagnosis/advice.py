@@ -149,6 +149,10 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         if offer.blockers:
             condition += _AFTER_BLOCKERS
         yield condition, _restore(offer)
+    if verdict.instead:
+        yield "after that repair", suggest_variant("check")
+        condition = "to keep the new addresses"
+        yield condition + _AFTER_BLOCKERS if verdict.instead.blockers else condition, _restore(verdict.instead)
     yield from _choices_of_doubtful_data(verdict, state)
     yield from _answers(verdict, state, observations)
     if verdict.step is Remedy.PUT_BACK:

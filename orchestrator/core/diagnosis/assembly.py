@@ -8,6 +8,7 @@ from orchestrator.core.backups.catalog import StoredBackup, cluster_uid
 from orchestrator.core.checks import blockers
 from orchestrator.core.diagnosis.candidates import with_candidates
 from orchestrator.core.diagnosis.defects import read_defects
+from orchestrator.core.diagnosis.excluded import may_have_rejoined
 from orchestrator.core.diagnosis.file_faults import find_file_faults
 from orchestrator.core.diagnosis.lost_data import find_data_loss
 from orchestrator.core.diagnosis.members import find_split_sides, read_members
@@ -61,6 +62,8 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         searched=tuple(sorted({*earlier.places for earlier in observations.earlier.values()})),
         misplacements=tuple(find_misplacements(observations)),
         archives=observations.archives,
+        moved=tuple(membership.moved),
+        maybe_rejoined=tuple(member.host for member in members if may_have_rejoined(member.host, observations)),
     )
     state = replace(state, stale_mounts=tuple(find_stale_mounts(observations, state)))
     state = replace(state, file_faults=tuple(find_file_faults(observations, state)))

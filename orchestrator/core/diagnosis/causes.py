@@ -33,16 +33,20 @@ _TELLING = re.compile(r"x509: |tls: expired|flocked by another|Unauthorized|lead
 _SLOW_DISK = re.compile(r"slow fdatasync|sync duration of|slow disk")
 
 
-def find_etcd_cause(host: Host, facts: HostFacts, symptoms: Symptoms, earlier: EarlierData) -> Cause:
+def find_etcd_cause(
+    host: Host, facts: HostFacts, symptoms: Symptoms, earlier: EarlierData, *, awaits_peers: bool = False
+) -> Cause:
     """Return why a member does not run."""
-    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
+    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms, awaits_peers)
     certain = _missing_data(subject, earlier) or _first(subject, _unusable_storage, lost_address, find_damage)
     return replace(certain, quote=subject.log.fatal) if certain else _why_down(subject)
 
 
-def find_unserving_cause(host: Host, facts: HostFacts, symptoms: Symptoms, slow_sync_s: float = 0) -> Cause:
+def find_unserving_cause(
+    host: Host, facts: HostFacts, symptoms: Symptoms, slow_sync_s: float = 0, *, awaits_peers: bool = False
+) -> Cause:
     """Return why a member is unhealthy although it is running and has enough peers."""
-    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms)
+    subject = Subject(ControlPlaneComponent.ETCD, host, facts, symptoms, awaits_peers)
     if slow_sync_s:
         return slow_disk(subject, slow_sync_s)
     if cause := _first(subject, lost_address, full_disk, find_damage, _slow_disk, _from_error_messages):

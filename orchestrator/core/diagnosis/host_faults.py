@@ -123,8 +123,11 @@ def not_started(subject: Subject, *, any_pod: bool = False) -> Cause | None:
     if log.fatal or state == "activating":
         command = shell_line(("journalctl", "--no-pager", "-n", "50", "-u", unit))
         outlook = Outlook.REPAIRABLE if is_pod else Outlook.UNKNOWN
+        if subject.awaits_peers and not (is_pod or log.fatal):
+            remedy = "check again in a minute; if that persists, read its log"
+            return Cause(f"{unit} is still starting", remedy, (command,), outlook, log.last)
         return Cause(f"{unit} does not stay up", "fix the error in its log", (command,), outlook, log.fatal or log.last)
-    commands = [shell_line(("systemctl", "restart", unit))]
+    commands = [subject.restart_command(unit)]
     if state == "masked":
         commands.insert(0, shell_line(("systemctl", "unmask", unit)))
     quote = "".join(log.error_messages[:1]) if state == "failed" else ""

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from orchestrator.core.checks.trust import expired_certificates
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
+from orchestrator.core.diagnosis.excluded import excluding_run
 from orchestrator.core.diagnosis.links import Links, is_running
 from orchestrator.core.diagnosis.lost_data import find_emptied_members, may_be_new
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
@@ -31,7 +32,7 @@ def read_members(observations: Observations, membership: Membership) -> tuple[Me
     names = dict.fromkeys((*(host.name for host in observations.master_hosts), *membership.keys))
     members = []
     for name in names:
-        listed = replace(_as_listed(name, membership), excluded_by=_excluding_run(name, observations))
+        listed = replace(_as_listed(name, membership), excluded_by=excluding_run(name, observations))
         if name in observations.masters:
             members.append(_examined(listed, observations, membership, links))
         else:
@@ -53,22 +54,6 @@ def _as_listed(name: str, membership: Membership) -> Member:
         is_learner=key in membership.view.learners,
         has_started=has_started(key, membership.view.members[key]),
     )
-
-
-def _excluding_run(name: str, observations: Observations) -> str | None:
-    """Return the run that has excluded the master, unless the master has joined since without a run, as by kubeadm."""
-    exclusion = observations.exclusions.get(name)
-    if exclusion is None:
-        return None
-    membership = observations.membership
-    is_restored_cluster = any(exclusion.run in facts.markers.attempts for facts in membership.serving.values())
-    if is_restored_cluster and name in membership.keys and not exclusion.stays_listed:
-        return None
-    if facts := observations.facts.get(name):
-        has_old_disk = 0 < facts.volume.data_placed_s < exclusion.planned_s
-        if not has_old_disk or (is_restored_cluster and name in membership.serving):
-            return None
-    return exclusion.run
 
 
 def _unseen(member: Member, observations: Observations, membership: Membership, links: Links) -> Member:
@@ -142,6 +127,8 @@ def _examined(member: Member, observations: Observations, membership: Membership
 
 
 def _link_fault(member: Member, observations: Observations, membership: Membership, links: Links) -> Cause | None:
+    if member.host in membership.moved and not membership.serving:  # its peers may be unseen, and so no link tried
+        return _outdated_peer_url(member, observations, membership)
     if broken_link := links.fault_of(member.host):
         # Peers that call an old address look as if a firewall had stopped them.
         return _outdated_peer_url(member, observations, membership) or broken_link
@@ -152,7 +139,8 @@ def _link_fault(member: Member, observations: Observations, membership: Membersh
 
 
 def _copied_settings(facts: HostFacts, observations: Observations) -> Cause:
-    subject = Subject(ControlPlaneComponent.ETCD, observations.inventory.host(facts.host), facts, Symptoms())
+    host = observations.inventory.host(facts.host)
+    subject = Subject(ControlPlaneComponent.ETCD, host, facts, Symptoms(), _awaits_peers(observations))
     summary = (
         f"{subject.settings} has the initial-advertise-peer-urls of {observations.membership.copied_from[facts.host]}"
     )
@@ -169,7 +157,11 @@ def _outdated_peer_url(member: Member, observations: Observations, membership: M
     summary = f"etcd has the peer URL {etcd.peer_url}, but the member list has {listed}"
     serving = [facts.member.config.client_url for facts in membership.serving.values() if facts.member.config]
     if not serving:
-        return Cause(summary, "revert to the old address: etcd needs a quorum to accept a new one")
+        remedy = (
+            "return to the old address and settings, unless another machine has that address now: "
+            "etcd needs a quorum to accept a new one"
+        )
+        return Cause(summary, remedy)
     update = ("member", "update", member.id, f"--peer-urls={etcd.peer_urls}")
     if etcd.image and observations.facts[member.host].member.live is None:  # its container, and so its etcdctl, is gone
         return Cause(summary, f"update the member list: {etcdctl_advice(list(membership.serving.values()), *update)}")
@@ -283,10 +275,15 @@ def _while_down(facts: HostFacts, observations: Observations) -> tuple[Data, Cau
         summary = "etcd is down, and its log and disks could not be examined"
         return Data.UNKNOWN, Cause(summary, "check again", outlook=Outlook.UNKNOWN)
     earlier = observations.earlier.get(facts.host, EarlierData())
-    cause = find_etcd_cause(observations.inventory.host(facts.host), facts, symptoms, earlier)
+    host = observations.inventory.host(facts.host)
+    cause = find_etcd_cause(host, facts, symptoms, earlier, awaits_peers=_awaits_peers(observations))
     if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
         return (Data.DAMAGED if has_files else Data.ABSENT), cause
     return (Data.SOUND if has_files and symptoms.log.was_stopped else Data.UNKNOWN), cause
+
+
+def _awaits_peers(observations: Observations) -> bool:
+    return len(observations.master_hosts) > 1 and not observations.membership.serving
 
 
 def _explain_unserving(member: Member, members: list[Member], observations: Observations) -> Member:
@@ -301,7 +298,8 @@ def _explain_unserving(member: Member, members: list[Member], observations: Obse
     if only_waits or (symptoms := observations.etcd_symptoms(member.host)) is None:
         return member
     slow_sync_s = observations.host_health.get(member.host, HostHealth()).slow_sync_s
-    cause = find_unserving_cause(observations.inventory.host(member.host), facts, symptoms, slow_sync_s)
+    host = observations.inventory.host(member.host)
+    cause = find_unserving_cause(host, facts, symptoms, slow_sync_s, awaits_peers=_awaits_peers(observations))
     if cause.outlook in (Outlook.REJECTED, Outlook.LOST):
         return replace(member, data=Data.DAMAGED, fault=cause)
     return replace(member, fault=cause)

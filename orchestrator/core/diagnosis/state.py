@@ -311,7 +311,7 @@ class Source:
         is_forked: For a copy, whether the members run on a later restore, which may lack some of its writes.
         doubt: Why only the operator may choose it.
         is_stranded: For a copy, whether it would count, but its host lacks the settings that a salvage needs.
-        continued_in: For a copy, the addresses of the members to which a rollback has returned the same data.
+        continued_in: For a copy, the addresses of the members to which an undo has returned the same data.
     """
 
     kind: SourceKind
@@ -468,6 +468,8 @@ class ClusterState:
         needs_manual_strategy: Whether too few masters can be restored for the distribution's agent to get a quorum.
         doubts: Why only the operator may choose the data at each of these addresses.
         search_notes: What the search for data has passed over, and where it was cut short.
+        moved: The masters that etcd lists at an address which they no longer have.
+        maybe_rejoined: The excluded masters of which nothing can show whether an installer has joined them again.
         archives: For each host with a known secrets archive, the value of `put-back --from` that finds it.
     """
 
@@ -500,6 +502,8 @@ class ClusterState:
     file_faults: tuple[FileFault, ...] = ()
     archives: Mapping[str, str] = field(default_factory=dict)
     stale_mounts: tuple[StaleMount, ...] = ()
+    moved: tuple[str, ...] = ()
+    maybe_rejoined: tuple[str, ...] = ()
 
     @property
     def repairable_file_faults(self) -> list[FileFault]:

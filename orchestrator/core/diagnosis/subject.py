@@ -14,10 +14,13 @@ from orchestrator.core.text import shell_line
 
 @dataclass(frozen=True, slots=True)
 class Subject:
+    """``awaits_peers`` says that it is a member which cannot get ready until other masters are repaired too."""
+
     component: ControlPlaneComponent
     host: Host
     facts: HostFacts
     symptoms: Symptoms
+    awaits_peers: bool = False
 
     @property
     def log(self) -> LogEnd:
@@ -51,12 +54,18 @@ class Subject:
     def then_start(self) -> str:
         if pod_of(self.facts, self.component) and self.facts.machine.units.get(self.unit) == "active":
             return "kubelet then restarts it within 5 minutes"
-        return f"then run `{shell_line(('systemctl', 'restart', self.unit))}`"
+        return f"then run `{self.restart_command(self.unit)}`"
 
     @property
     def directory(self) -> str:
         etcd = self.facts.member.config
         return etcd.data if etcd and self.is_etcd else "/var/log"
+
+    def restart_command(self, unit: str) -> str:
+        """With `Type=notify`, systemctl waits for etcd's quorum, which may need the next command."""
+        if self.awaits_peers and unit == unit_of(self.host, self.component):
+            return shell_line(("systemctl", "restart", "--no-block", unit))
+        return shell_line(("systemctl", "restart", unit))
 
     def repair(self, summary: str, remedy: str, *commands: str) -> Cause:
         return Cause(summary, f"{remedy}; {self.then_start}", commands)
@@ -68,7 +77,7 @@ class Subject:
 
     def restart(self, summary: str, remedy: str) -> Cause:
         """Kubelet forgets a pod's back-off when it restarts, but leaves a running container alone."""
-        commands = [shell_line(("systemctl", "restart", self.unit))]
+        commands = [self.restart_command(self.unit)]
         if pod_of(self.facts, self.component) and not self.is_etcd:
             commands.insert(0, f"{end_processes_command(self.component)} || true")
         return Cause(summary, remedy, tuple(commands), Outlook.STOPPED)

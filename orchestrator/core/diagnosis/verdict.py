@@ -117,6 +117,7 @@ class Verdict:
         on_request: The restore of the snapshot given with `--snapshot`, although none is advised.
         offers: The restores between which the operator must choose, each of different data.
         overrides: The checks to override for the advised `join`.
+        instead: The restore that would make the advised repair unnecessary.
         stale: The restore of the best data, if that is so old, or in such doubt, that the operator is first asked.
     """
 
@@ -132,6 +133,7 @@ class Verdict:
     offers: tuple[Restore, ...] = ()
     overrides: tuple[str, ...] = ()
     follow_up: FollowUp | None = None
+    instead: Restore | None = None
     stale: Restore | None = None
     trusted: Source | None = None  # the newest backup that is not in doubt, if ``stale`` is
 
@@ -263,16 +265,26 @@ def _ask_for_backup(state: ClusterState) -> Verdict:
 
 def _steps_without_quorum(state: ClusterState) -> Iterator[Verdict]:
     kept = [member for member in state.voters if not member.needs_new_data]
+    in_place = [member for member in kept if member.host not in state.moved]
     if len(kept) >= state.majority:
         yield from _repair_defects_behind(state, kept)
-        yield from _repairs(kept)
+        yield from _repairs(in_place)  # with a quorum, one command updates an address
+        if sum(bool(member.reachable) for member in in_place) < state.majority:
+            yield from _return_to_old_addresses(state, kept)
         yield from _ask_about_members(state, kept)
         yield Verdict(Question.WHAT_IS_THE_CAUSE, _hosts(kept), on_request=_requested_restore(state))
     else:
         # A restore would fail on the same fault, or miss the data that the fault hides.
-        yield from _repairs(member for member in kept if not member.is_stopped)
+        yield from _repairs(member for member in in_place if not member.is_stopped)
         yield from _move_data_back(state)
         yield _restore(state)
+
+
+def _return_to_old_addresses(state: ClusterState, members: Sequence[Member]) -> Iterator[Verdict]:
+    """Also offer a salvage, which lists the members anew. It needs every master, so it never excludes an unseen one."""
+    moved = [member for member in members if member.host in state.moved]
+    for repair in _repairs(moved):
+        yield replace(repair, instead=_restore(state).restore)
 
 
 def _hosts(members: Iterable[Member]) -> tuple[str, ...]:

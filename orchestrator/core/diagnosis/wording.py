@@ -73,6 +73,9 @@ def _cautions(state: ClusterState) -> Iterator[str]:
         hosts = join_names([member.host for member in excluded])
         disks = agree(len(excluded), "it on its old disk", "them on their old disks")
         yield f"Run {excluded[0].excluded_by} has excluded {hosts}: never start {disks}, which may split the cluster."
+    if count := len(state.maybe_rejoined):
+        joined = f"If {agree(count, 'it has', 'they have')} joined again since, with new data"
+        yield f"{joined}, power on {join_names(state.maybe_rejoined)} instead, and check again."
     # Without etcd, only the workers' running pods and mounts tell a restore where each primary and disk is.
     if state.has_quorum is False:
         yield "Do not reboot the workers before the restore or repair: their pods show which data is current."
@@ -94,6 +97,10 @@ def _conditions(state: ClusterState, verdict: Verdict) -> Iterator[str]:
         yield "To restore the given snapshot, resolve the blockers first."
     elif verdict.blockers:
         yield "Resolve the blockers first."
+    silent = [member.host for member in state.members if member.is_silent]
+    if silent and verdict.step is Remedy.REPAIR and verdict.hosts[0] in state.moved:
+        have = agree(len(silent), "has a new address", "have new addresses")
+        yield f"If {join_names(silent)} {have} too, correct the inventory. Otherwise, power on. Then check again."
     if verdict.disables_auth:
         yield "etcd's authentication must be off for that. Enable it again afterwards."
 
@@ -105,6 +112,8 @@ def conclusion(state: ClusterState, verdict: Verdict) -> str:
         return "etcd has no quorum, and its files are not in place."
     if state.split_sides:
         return f"The masters form separate clusters (split brain): {' | '.join(map(join_names, state.split_sides))}."
+    if state.loss and state.loss.repair:
+        return f"etcd does not use its data: {state.loss.finding.what}."
     if state.loss:
         return f"The data is gone: {state.loss.finding.what}."
     if has_no_agreed_data(state):
@@ -336,6 +345,8 @@ def _remedy(state: ClusterState, verdict: Verdict, cause: Cause) -> str:
     faults = [(service.host, service.fault.summary) for service in state.own_services if service.fault]
     alike = [host for host, summary in faults if summary == cause.summary]
     alike += [misplaced.host for misplaced in state.misplacements if misplaced.cause.summary == cause.summary]
+    if verdict.hosts[0] in state.moved and not state.has_quorum:
+        alike += state.moved
     repaired = list(repairs_to_run(state, verdict))
     if len(repaired) > 1:
         return f"{sentence} The command does this on {join_names(repaired)}."

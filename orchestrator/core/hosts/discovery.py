@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts, has_started, member_key
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.membership import has_moved
 from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.inventory.draft import DraftHost, to_valid_name
@@ -80,7 +81,31 @@ def known_members(facts: HostFacts) -> Members:
     names = {url: name for name, url in configured.items() if name not in live.members}
     if awaits_first_quorum(facts):
         names = {url: to_valid_name(url_host(url)) for url in live.members} | names
-    return {names.get(key, key): urls for key, urls in live.members.items()}
+    members = {names.get(key, key): urls for key, urls in live.members.items()}
+    for name, url in _new_peer_urls(facts).items():
+        members[name] = (url, *members[name])  # its Node may still have the old address
+    return members
+
+
+def _new_peer_urls(facts: HostFacts) -> dict[str, str]:
+    """Return the members' URLs in the settings, if the masters have moved, and etcd could not record that.
+
+    kubeadm never updates `initial-cluster`, so that counts only if it has this host's new address.
+    """
+    etcd = facts.member.config
+    live = facts.member.live
+    if etcd is None or live is None or live.has_quorum or not has_moved(facts):
+        return {}
+    if etcd.initial_cluster.get(etcd.member) not in (etcd.peer_url, etcd.peer_urls):
+        return {}
+    listed = {name: url for name, url in etcd.initial_cluster.items() if name in live.members}
+    return {name: url for name, url in listed.items() if url not in live.members[name]}
+
+
+def moved_master_notes(facts: HostFacts) -> tuple[str, ...]:
+    if facts.member.has_quorum or not has_moved(facts):
+        return ()
+    return (f"whether the other hosts' addresses are current: {facts.host} has a new one; correct any that are old",)
 
 
 def awaits_first_quorum(facts: HostFacts) -> bool:

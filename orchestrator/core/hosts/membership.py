@@ -6,12 +6,13 @@ A cluster id alone does not tell clusters apart: `--force-new-cluster` keeps it,
 of the member that founded the cluster.
 """
 
+import ipaddress
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember
-from orchestrator.core.hosts.network import is_loopback, url_host
+from orchestrator.core.hosts.network import is_address, is_loopback, url_host
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 
 Groups = tuple[tuple[str, ...], ...]
@@ -132,6 +133,12 @@ class Membership:
         return [name for name in self.serving if _is_unreachable_at(self.facts[name], self.peer_urls.get(name, ""))]
 
     @property
+    def moved(self) -> list[str]:
+        """The masters that the cluster lists at an address which they no longer have."""
+        members = self.sides[0].masters if self.sides else {}
+        return [name for name, facts in members.items() if has_moved(facts)]
+
+    @property
     def database_bytes(self) -> int:
         """The size of all masters' databases together."""
         return sum(facts.volume.database_bytes for facts in self.masters.values())
@@ -177,7 +184,7 @@ class Membership:
         silent = []
         for host in self.unconfigured:
             free = (key for key in view.members if key not in hosts_by_key)
-            known = [key for key in free if self._is_known_as(host, key, view)]
+            known = [key for key in free if self.is_known_as(host, key, view)]
             if known:
                 hosts_by_key[known[0]] = host.name
             elif host.name not in self.facts:
@@ -211,7 +218,7 @@ class Membership:
     def is_gone(self, key: str, view: LiveMember) -> bool:
         return not {key, *view.members[key]}.isdisjoint(self.inventory.gone)
 
-    def _is_known_as(self, host: Host, key: str, view: LiveMember) -> bool:
+    def is_known_as(self, host: Host, key: str, view: LiveMember) -> bool:
         names = {key}
         for name in map(url_host, view.members[key]):
             names.add(name)
@@ -240,6 +247,25 @@ class Membership:
             # A side that has a quorum while the cluster does not has the only new writes.
             return bool(own.serving) and self.is_majority(own.masters)
         return self.is_majority(own.view.members if own.serving else own.masters)
+
+
+def has_moved(facts: HostFacts) -> bool:
+    """Return whether a running member's settings have a new peer URL, and the host lacks the listed address.
+
+    Neither shows that alone. A listed name may lead to the new address, and a NAT gateway's address is on no interface.
+    """
+    etcd = facts.member.config
+    live = facts.member.live
+    if etcd is None or live is None or not facts.machine.own_addresses:
+        return False
+    listed = live.members.get(facts.member.key_in(live) or "", ())
+    addresses = set(map(url_host, listed))
+    configured = set(map(url_host, etcd.peer_urls.split(",")))
+    if not addresses or not addresses.isdisjoint(configured):
+        return False
+    own = set(map(ipaddress.ip_address, facts.machine.own_addresses))
+    external = [address for address in filter(is_address, addresses) if not is_loopback(address)]
+    return len(external) == len(addresses) and own.isdisjoint(map(ipaddress.ip_address, external))
 
 
 def _group_by_side(masters: Mapping[str, HostFacts]) -> list[Side]:

@@ -15,11 +15,13 @@ class Exclusion:
     Attributes:
         planned_s: When the run was planned, in seconds since 1970.
         stays_listed: Whether the master's member has stayed in etcd's list, as after an agent's restore.
+        cluster_id: The id of the cluster that the run has created, if it has chosen one.
     """
 
     run: str
     planned_s: float
     stays_listed: bool
+    cluster_id: str | None = None
 
 
 def find_exclusions(runs: Sequence[PastRun]) -> dict[str, Exclusion]:
@@ -36,8 +38,10 @@ def find_exclusions(runs: Sequence[PastRun]) -> dict[str, Exclusion]:
         if plan.kind is PlanKind.JOIN and not past.stopped_in:
             included |= masters
         elif plan.restores_snapshot:
+            is_aided = plan.strategy == "aided"
+            cluster_id = None if is_aided else plan.predicted_ids.cluster
             for host in left_out[plan.run] - included:
-                exclusions[host] = Exclusion(plan.run, planned_s, plan.strategy == "aided")
+                exclusions[host] = Exclusion(plan.run, planned_s, is_aided, cluster_id)
             break  # it has replaced every master's data, so earlier runs no longer matter
         elif plan.kind is PlanKind.ROLLBACK:
             # The old cluster is back. A master that the restore has never touched belongs to it.

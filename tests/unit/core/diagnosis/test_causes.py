@@ -15,6 +15,7 @@ from orchestrator.core.hosts.host_facts import Disk
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.logs import MAX_QUOTE_CHARS, parse_log
 from tests.support.builders import PODS, UNITS, altered, inventory, masters
+from tests.unit.core.diagnosis.outages import decision
 from tests.unit.core.diagnosis.recorded_logs import API_SERVER, ETCD, LOGS
 
 HOST, FACTS = inventory().host("master-1"), masters()["master-1"]
@@ -211,3 +212,25 @@ def test_only_the_reason_of_an_error_of_several_lines_is_quoted():
     log = parse_log("".join(f"2026-12-27T13:08:01Z stderr F {line}\n" for line in lines))
     assert log.fatal == "error decoding encryption provider configuration: Object 'Kind' is missing"
     assert "hunter2" not in str(log)
+
+
+@pytest.mark.parametrize(
+    ("message", "remedy"),
+    [
+        ("cannot be downgraded (current version: 3.4.23 is lower than determined cluster version: 3.5).", "to 3.5,"),
+        ("invalid downgrade; server version is lower than determined cluster version", "upgrade it to"),
+        ("cannot downgrade storage, WAL contains newer entries", "upgrade it to"),
+        ("illegal v2store content", "revert to the previous version"),
+        ("incompatible with current running cluster", "the version that the cluster last ran"),
+    ],
+)
+def test_wrong_version_is_not_always_too_new(message, remedy):
+    assert remedy in etcd_cause(component_log=f"panic: {message}").remedy
+
+
+@pytest.mark.parametrize(("has_quorum", "option"), [(False, " --no-block"), (True, "")])
+def test_start_of_a_unit_waits_only_for_a_quorum_that_exists(has_quorum, option):
+    stopped = altered(masters()["master-3"], pods=(), units={"etcd.service": "inactive"})
+    facts = masters(quorum=has_quorum) | {"master-3": stopped}
+    fault = decision(facts).state.member("master-3").fault
+    assert fault.commands == (f"systemctl restart{option} etcd.service",)

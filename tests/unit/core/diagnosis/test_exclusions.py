@@ -73,3 +73,41 @@ def test_stopped_member_on_its_old_disk_is_not_started():
     result = decision(facts, runs=runs)
     assert result.state.member("master-3").data is Data.FOREIGN
     assert result.next_step.command == "join"
+
+
+RESTORED_ID = run(RUN, without=OFF).plan.predicted_ids.cluster
+LISTED = masters(quorum=True)["master-1"].member.live.members
+UNSTARTED = {"etcd0": LISTED["etcd0"], **{urls[0]: urls for urls in (LISTED["etcd1"], LISTED["etcd2"])}}
+SUCCESSORS = {"etcd0": LISTED["etcd0"], "a": ("https://10.9.9.1:2380",), "b": ("https://10.9.9.2:2380",)}
+
+
+def after_power_loss(strategy="manual", **live):
+    facts = with_live(survivor(is_alone=False)["master-1"], **{"has_quorum": False, "cluster_id": RESTORED_ID} | live)
+    return diagnosis({"master-1": facts}, cluster=inventory(), runs=[run(RUN, without=OFF, strategy=strategy)])
+
+
+def test_masters_that_have_joined_by_hand_are_powered_on_without_a_quorum():
+    text, command, _ = after_power_loss()
+    assert "Power on or reconnect master-2, master-3" in text
+    assert "never start" not in text
+    assert command == "orchestrator check -i i.yml"
+
+
+@pytest.mark.parametrize(
+    "situation",
+    [
+        pytest.param({"strategy": "aided"}, id="an agent's restore keeps them listed"),
+        pytest.param({"cluster_id": "01d"}, id="the old data is back"),
+        pytest.param({"members": UNSTARTED}, id="added but never started"),
+        pytest.param({"members": SUCCESSORS}, id="other machines have joined"),
+    ],
+)
+def test_list_that_shows_nothing_leaves_the_warning_and_both_ways(situation):
+    text, _, _ = after_power_loss(**situation)
+    assert "never start them on their old disks" in text
+    assert "If they have joined again since" in text
+
+
+def test_list_without_them_leaves_no_doubt():
+    text, _, _ = diagnosis(survivor(), cluster=inventory(), runs=[run(RUN, without=OFF)])
+    assert "joined again" not in text

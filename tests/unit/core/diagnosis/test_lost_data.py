@@ -135,3 +135,10 @@ def test_directory_that_an_agent_has_set_aside_in_a_run_is_not_offered(undone_by
     earlier = dict.fromkeys(facts, EarlierData(created_s=NOW_S - 250, restored_s=NOW_S - 250, copies=(aside,)))
     run = PastRun(plan().model_copy(update={"made_at_utc": format_utc(NOW_S - 300)}), undone_by=undone_by)
     assert bool(decision(facts, earlier=earlier, runs=[run], has_past=False).choices) == is_offered
+
+
+def test_data_on_an_unmounted_disk_is_not_called_gone():
+    earlier = dict.fromkeys(YOUNG, EarlierData(created_s=NOW_S - 200, unmounted="/mnt/master-pd"))
+    text, _, _ = diagnosis(YOUNG, earlier=earlier)
+    assert text.startswith("etcd does not use its data")
+    assert "mount the disk" in text
