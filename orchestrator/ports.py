@@ -408,3 +408,15 @@ class Reporter(Protocol):
     def suspended(self) -> AbstractContextManager[None]:
         """Return a context manager that hides the progress display while the operator answers a prompt."""
         ...
+
+
+class Recheck(Protocol):
+    """Checks that nothing has made a plan dangerous. ``begin`` and ``finish`` raise OrchestratorError if it has."""
+
+    async def begin(self) -> None:
+        """Start the check, once the run has its locks."""
+        ...
+
+    async def finish(self) -> None:
+        """Complete it, just before the run's first change."""
+        ...

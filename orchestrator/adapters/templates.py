@@ -1,5 +1,6 @@
 """Find and read the templates that ship with the package: the shell scripts for hosts, and the texts of reports."""
 
+from functools import cache
 from pathlib import Path
 
 import orchestrator
@@ -18,6 +19,12 @@ def bundled_directory(name: str) -> Path:
 
 def read_templates() -> dict[str, str]:
     """Return the text of every template, keyed by its path relative to `templates`."""
+    return dict(_read_once())
+
+
+@cache
+def _read_once() -> dict[str, str]:
+    """Read the files only once, because an upgrade may replace them during a run."""
     root = bundled_directory("templates")
     return {
         path.relative_to(root).as_posix(): path.read_text(encoding="utf-8")

@@ -23,7 +23,7 @@ from orchestrator.cli.startup import resume_garbage_collection
 from orchestrator.core.report.error import ErrorDocument, error_json, with_error_keys
 from orchestrator.core.report.output import Export, Result, Suggesting
 from orchestrator.core.text import ADVISED_OPTION, name_commands, printable
-from orchestrator.engine.stop import interruption_error, record_signal, was_run_interrupted
+from orchestrator.engine.stop import IMMEDIATE_EXIT, interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import MissingKeyError, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
 lazy from orchestrator.app.runs.outage import record_down_components
@@ -68,7 +68,7 @@ def run_command[Request, Outcome](
     except KeyboardInterrupt, asyncio.CancelledError:
         message, next_step = "interrupted", suggest_retry()
         if was_run_interrupted():
-            message = "aborted; steps already running on hosts will finish on their own"
+            message = IMMEDIATE_EXIT
             next_step = suggest_command("resume")
         fail(interruption_error(message, next_step), session.suggested_inventory)
 

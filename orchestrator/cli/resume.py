@@ -27,6 +27,7 @@ def resume(
     snapshot: options.OptionalSnapshot = None,
     identity: options.Identity = None,
     late: options.Late = None,
+    override: options.Override = None,
     without: options.Without = None,
     destroyed: options.Destroyed = None,
     confirm: options.Confirm = None,
@@ -46,7 +47,8 @@ def resume(
     Example: orchestrator resume -i cluster.yml
     """
     source = SnapshotRequest.parse(snapshot, identity) if snapshot else None
-    request = resuming.ResumeRequest(run, source, RunOptions(volumes_done, limit_rate, identity, require_healthy))
+    run_options = RunOptions(volumes_done, limit_rate, identity, require_healthy)
+    request = resuming.ResumeRequest(run, source, run_options, frozenset(override or ()))
     session = Session(
         inventory,
         host_timeout=host_timeout,

@@ -49,7 +49,7 @@ def abort(
     verbose: options.Verbose = 0,
     quiet: options.Quiet = False,
 ) -> None:
-    """Undo a restore before its point of no return. Restarts the stopped services; no data is lost.
+    """Undo a restore before its point of no return. Restarts the services on etcd's old data.
 
     Example: orchestrator abort -i cluster.yml
     """

@@ -16,6 +16,7 @@ OVERRIDABLE = (
     "encryption-key",
     "etcd-servers",
     "files-differ",
+    "hook-running",
     "join-refused",
     "join-votes",
     "kubeadm-config",

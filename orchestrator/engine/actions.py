@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import ActionOutcome, Command
+from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
 from orchestrator.core.runs.progress import is_plain_command, suggest_resume
 from orchestrator.core.text import format_duration
@@ -61,6 +61,9 @@ class ActionRunner:
             case Push() as push:
                 return await self._push_in_time(step.host, push)
             case Pause() as pause:
+                recorded = await self.hooks.record_start(step)
+                if recorded.result is not ActionResult.DONE:
+                    return recorded
                 if not await self.confirm_pause(pause):
                     raise HaltedError(pause.question, suggest_resume(self.plan.run, volumes_done=True))
             case LocalHook() as hook:

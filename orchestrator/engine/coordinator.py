@@ -21,6 +21,7 @@ from orchestrator.core.model.plan import Order, Pause, Phase, Plan, Probe, Push,
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.api_access import no_access_error
+from orchestrator.core.runs.hooks import hook_error
 from orchestrator.core.runs.late import (
     can_wait,
     missed_phases,
@@ -29,8 +30,14 @@ from orchestrator.core.runs.late import (
     with_late_advice,
     without_late,
 )
-from orchestrator.core.runs.markers import RecordsByHost
-from orchestrator.core.runs.phases import GIVE_BACK, give_back_steps, waits_for_operator
+from orchestrator.core.runs.markers import RecordsByHost, all_records, has_phase_started
+from orchestrator.core.runs.phases import (
+    GIVE_BACK,
+    first_change,
+    give_back_steps,
+    has_changed_anything,
+    waits_for_operator,
+)
 from orchestrator.core.runs.progress import (
     barrier_error,
     group_by_host,
@@ -61,7 +68,7 @@ from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
-from orchestrator.ports import Clock, Journal, PushSource, Remote, Reporter, SnapshotHasher, Workers
+from orchestrator.ports import Clock, Journal, PushSource, Recheck, Remote, Reporter, SnapshotHasher, Workers
 
 
 @dataclass(slots=True)
@@ -76,6 +83,7 @@ class Coordinator:
         wait_for_leaders: Waits a while for the controllers to lead, and returns whether they do.
         verify_api: Checks the API servers, except those of the late masters, and returns an error if no worker should
             restart.
+        recheck: Checks that the plan is still safe, unless the run has already changed something.
         before_outage: Is called before the first service stops.
         after_outage: Is called once the API servers are ready, and the controllers have had the time to lead.
         after_api_stop: Is called while only etcd runs, and raises an error if the plan is no longer safe.
@@ -104,6 +112,7 @@ class Coordinator:
     hasher: SnapshotHasher | None = None
     wait_for_leaders: Callable[[VerifiedHash | None], Awaitable[bool]] | None = None
     verify_api: Callable[[VerifiedHash | None, frozenset[str]], Awaitable[OrchestratorError | None]] | None = None
+    recheck: Recheck | None = None
     before_outage: Callable[[], None] | None = None
     after_outage: Callable[[], None] | None = None
     after_api_stop: Callable[[], Awaitable[None]] | None = None
@@ -200,6 +209,11 @@ class Coordinator:
         """The steps that each settled host has run: its markers at the time of settling, plus this attempt's steps."""
         return {host: [*markers, *self._runner.progress.get(host, ())] for host, markers in self._fence.records.items()}
 
+    @property
+    def has_locked(self) -> bool:
+        """Whether the run had no lock before this attempt."""
+        return not has_phase_started(self._fence.records, PhaseName.CLAIM)
+
     async def _run(self) -> RunResult:
         self.stop.is_plan_running = True
         self._recorder.attempt_started()
@@ -228,8 +242,11 @@ class Coordinator:
             if without_late(phase, self._late_masters.hosts).steps:
                 await self._run_without_late(phase)
         self._recorder.discard_etcd_stop_time()
+        recheck = None if has_changed_anything(self.plan, all_records(records)) else self.recheck
         for phase in self.plan.phases[next_phase(self.plan, records) :]:
             self._raise_if_stop_requested()
+            if recheck and phase is first_change(self.plan):
+                await recheck.finish()
             if self.before_outage and phase.name is PhaseName.STOP:
                 self.before_outage()
             if phase.name is PhaseName.WORKERS:
@@ -239,6 +256,8 @@ class Coordinator:
             await self._parked.before(phase, self._late_masters.hosts)
             self._relists.before(phase)
             await self._run_without_late(phase)
+            if recheck and phase.name is PhaseName.CLAIM:
+                await recheck.begin()
             if self.after_api_stop and phase.name is PhaseName.STOP:
                 await self.after_api_stop()
             if self.after_etcd_start and phase.name is PhaseName.START:
@@ -362,6 +381,8 @@ class Coordinator:
             late_candidates = [
                 result.step.host for result in failed if any_succeeded and result.outcome and can_wait(result.step)
             ]
+            if phase.name is PhaseName.VOLUMES and (halt := hook_error(self.plan, failed, str(self.journal.directory))):
+                raise halt
             error = self._with_late_advice(
                 step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
             )

@@ -6,8 +6,8 @@ that another laptop does not run it a second time.
 Every master gets a start marker before the hook starts, and an end marker with the exit status afterwards. If the start
 marker cannot be written on some master, the hook does not run, and the other masters get an end marker.
 
-A start marker without an end marker means that the result is unknown: the laptop crashed, the orchestrator exited, or
-the hook was killed. The operator must then decide how to continue.
+A start marker without an end marker means that the hook may still run: the laptop crashed, or the orchestrator exited.
+The result of a hook that was killed is unknown too. `core.runs.hooks` decides how the run may continue.
 """
 
 import asyncio
@@ -18,7 +18,6 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Plan, Step
-from orchestrator.core.runs.markers import was_killed
 from orchestrator.core.timeouts import FENCE_QUERY_S
 from orchestrator.engine.observe import read_newest_attempt_name
 from orchestrator.ports import Clock, HostReadError, Remote
@@ -47,24 +46,25 @@ class HookRunner:
     confirmation_flags: frozenset[str] = frozenset()
 
     async def run(self, step: Step, hook: LocalHook) -> ActionOutcome:
-        """Write the start marker, run the hook on the laptop, and write the end marker.
-
-        No end marker is written if the hook timed out or was killed.
-        """
-        start_outcome = await self._write_marker(step, step.name + BEGUN_SUFFIX, 0)
+        """Write the start marker, run the hook on the laptop, and write the end marker unless it may still run."""
+        start_outcome = await self.record_start(step)
         if start_outcome.result is ActionResult.DONE:
             start_outcome = await self._check_still_newest()
         if start_outcome.result is not ActionResult.DONE:
             await self._write_marker(step, step.name, _NOT_RUN_EXIT_CODE)
             return start_outcome
         outcome = await self.run_locally(hook, step.name)
-        if outcome.exit_code is None or was_killed(outcome.exit_code):
+        if outcome.exit_code is None:
             return replace(outcome, result=ActionResult.DIED)
         end_outcome = await self._write_marker(step, step.name, outcome.exit_code)
         if end_outcome.result is ActionResult.DONE:
             return outcome
         detail = f"it exited with status {outcome.exit_code}, but this could not be recorded: {end_outcome.detail}"
         return replace(end_outcome, detail=detail)
+
+    async def record_start(self, step: Step) -> ActionOutcome:
+        """Record on every master that the volumes may change from now on."""
+        return await self._write_marker(step, step.name + BEGUN_SUFFIX, 0)
 
     async def confirm(self, step: Step) -> ActionOutcome:
         """Write the end marker of a hook that the operator has confirmed as done."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from orchestrator.errors import InterruptedRunError, NextStep, suggest_retry
 
+IMMEDIATE_EXIT = "interrupted; steps already running on hosts will finish on their own"
 _last_signal = 0
 _during_a_run = False
 

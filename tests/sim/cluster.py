@@ -80,9 +80,7 @@ class SimDistro(Distro):
         master_views = builders.masters(MAX_MASTERS, resolving=False, quorum=True)
         reported = super().read_host(host, facts, clock_offset_s)
         view = master_views.get(host.name, HostFacts(host.name))
-        return builders.altered(
-            view, run_lock=reported.markers.run_lock, hold=reported.markers.hold, attempts=reported.markers.attempts
-        )
+        return replace(view, markers=replace(reported.markers, bumped_to=view.markers.bumped_to))
 
     def volume_query(self, host: Host, view: HostFacts) -> None:
         return None

@@ -46,6 +46,15 @@ class HookLedger:
     exit_codes: list[int] = field(default_factory=list)
     confirmed_runs: set[str] = field(default_factory=set)
 
+    @property
+    def running(self) -> set[str]:
+        """The places where a hook is running."""
+        return {execution.location for execution in self.executions if execution.is_running}
+
+    async def wait_for_hooks(self) -> None:
+        while self.running:
+            await asyncio.sleep(1)
+
     def record_start(self, argv: tuple[str, ...], env: dict[str, str], where: str) -> HookExecution:
         """Record the start of a hook, and report a violation if it is not allowed to start."""
         assert isinstance(self.policy, VolumesHook)
@@ -61,6 +70,8 @@ class HookLedger:
                 self.report_violation(f"{program} runs again on {where} although it has succeeded")
             elif earlier.code is None and not self.policy.rerunnable:
                 self.report_violation(f"{program} runs again on {where} although its last result is unknown")
+        if where in self.running:
+            self.report_violation(f"{program} starts on {where} beside a hook that still runs")
         if serving := sorted(self.serving()):
             self.report_violation(f"{program} runs on {where} while etcd runs on {' and '.join(serving)}")
         self.executions.append(HookExecution(program, where, run))
@@ -94,8 +105,7 @@ class HookLedger:
 
     async def confirm_done(self, run: str) -> None:
         """Act as the operator: wait for running hooks, complete their work, and confirm that it is done."""
-        while any(execution.is_running for execution in self.executions):
-            await asyncio.sleep(1)
+        await self.wait_for_hooks()
         self.confirmed_runs.add(run)
 
     def check_restore_start(self, masters: Iterable[str]) -> None:

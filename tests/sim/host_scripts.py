@@ -35,6 +35,8 @@ async def take_run_lock(world: World, host: SimHost, call: ScriptCall) -> int:
     if is_claimed and not any(f'"run":"{run}"' in disk.text(host_run_lock) for run in (call.run, undone or call.run)):
         call.print_line(disk.text(host_run_lock))
         return LOCKED_BY_OTHER
+    if is_claimed and f'"run":"{call.run}"' not in disk.text(host_run_lock):
+        disk.write(f"{own_run_lock}.before", disk.read(host_run_lock))
     if undone and disk.is_dir(f"{call.state}/{undone}"):
         await _fence(host, call, undone)
     sha256 = disk.sha256(f"{call.run_dir}/plan.json")
@@ -69,10 +71,36 @@ async def _fence(host: SimHost, call: ScriptCall, undone: str) -> None:
     """Fence the undone run, so that it can change nothing on this host and no laptop can resume it."""
     directory = f"{call.state}/{undone}"
     newest = host.disk.text(f"{directory}/attempt").partition("-")[0]
+    if host.disk.text(f"{directory}/undone", call.run) != call.run:
+        host.disk.write(f"{call.run_dir}/undone.before", host.disk.read(f"{directory}/undone"))
     host.actions.write_atomically(f"{directory}/undone", f"{call.run}\n")
     await call.pause()
     host.actions.write_atomically(f"{directory}/attempt", f"{int(newest or 0) + 1}-undone\n")
     await call.pause()
+
+
+async def withdraw(world: World, host: SimHost, call: ScriptCall) -> int:
+    disk, lock_path, own_marker = host.disk, f"{call.state}/claim", f"{call.run_dir}/undone"
+    for path in disk.files_under(call.run_dir):
+        name = path.removeprefix(f"{call.run_dir}/")
+        if not name.startswith(("attempt", "plan.json", "steps/", "claim", "undone")):
+            disk.remove(path)
+    markers = [path for path in disk.files_under(call.state) if path.endswith("/undone") and path != own_marker]
+    disk.write(own_marker, f"{call.run}\n")
+    for marker in markers:
+        if disk.text(marker) == call.run:
+            _put_back(host, f"{own_marker}.before", marker)
+    if f'"run":"{call.run}"' in disk.text(lock_path):
+        disk.remove(f"{call.state}/alive")
+        _put_back(host, f"{call.run_dir}/claim.before", lock_path)
+    disk.remove(f"{call.run_dir}/claim")
+    return 0
+
+
+def _put_back(host: SimHost, copy: str, path: str) -> None:
+    host.disk.remove(path)
+    if host.disk.is_file(copy):
+        host.disk.move(copy, path)
 
 
 async def release(world: World, host: SimHost, call: ScriptCall) -> int:
@@ -405,6 +433,7 @@ ACTIONS: dict[str, SimScript] = {
     "api/leases.sh": release_leases,
     "claim/end_heartbeat.sh": stop_heartbeat,
     "claim/take.sh": take_run_lock,
+    "claim/withdraw.sh": withdraw,
     "commit/schedule.sh": schedule,
     "env": hook,
     "keep/copy.sh": keep,

@@ -157,6 +157,8 @@ class InvariantChecker:
         """Check the start of an etcd pod, before the pod changes anything."""
         if self.is_byzantine(host.name):
             return
+        if running := self.hooks.running:
+            self.report_violation(f"{host.name}: etcd starts while a hook still runs on {' and '.join(running)}")
         if host.data_step:
             self.report_violation(f"{host.name}: etcd starts while {host.data_step} is working on its data")
         if host.disk.is_file(RESTORE_DB):

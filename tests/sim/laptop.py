@@ -22,6 +22,7 @@ from orchestrator.app.stored_runs.resumable import prepare_resume
 from orchestrator.app.stored_runs.undo import UndoKind, fence_and_replan, plan_undo
 from orchestrator.cli.choices import render_remedy
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push
@@ -31,7 +32,7 @@ from orchestrator.core.runs.result import RunResult
 from orchestrator.core.text import to_int
 from orchestrator.engine.coordinator import Coordinator
 from orchestrator.engine.hooks import HookRunner
-from orchestrator.errors import HaltedError, OrchestratorError, suggest_command
+from orchestrator.errors import HaltedError, OrchestratorError, RefusedError, suggest_command
 from orchestrator.ports import Connections, PushSource
 from tests.sim.clock import VirtualClock
 from tests.sim.cluster import OBSERVED, SNAPSHOT_FILE, with_data_entries
@@ -207,7 +208,10 @@ class _Laptop:
     async def resume(self, run: str) -> RunResult:
         """Resume a run as the product does: the hosts record what is done and which attempt is next."""
         cluster = self.cluster(workers_later=not self.world.resumes_with_workers)
-        loaded, plan = await prepare_resume(cluster, run)
+        is_done = VOLUMES_DONE_OPTION in self.answers
+        loaded, plan = await self._past_hook(
+            lambda overrides: prepare_resume(cluster, run, overrides, volumes_done=is_done)
+        )
         self.world.checker.check_resumed_plan(loaded.plan)
         return await self.run_attempt(plan, loaded.state.newest_attempt + 1, loaded.plan, loaded.cluster)
 
@@ -220,7 +224,8 @@ class _Laptop:
     async def take_over(self, plan: Plan, run: str) -> RunResult:
         """Plan and run a restore as `restore --take-over` does. ``plan`` is the same restore without that option."""
         cluster = self.cluster()
-        predecessor, observation = await find_predecessor(cluster, run), await cluster.observe()
+        predecessor = await self._past_hook(lambda overrides: find_predecessor(cluster, run, overrides))
+        observation = await cluster.observe()
         await refuse_open_run(cluster, observation, run, plan.snapshot.sha256)
         views = {
             name: with_data_entries(view, self.world.hosts[name]) for name, view in observation.facts_by_host.items()
@@ -234,11 +239,22 @@ class _Laptop:
     async def take_back(self, kind: UndoKind, run: str | None, overrides: frozenset[str]) -> RunResult:
         """Plan and run an undo, as `orchestrator abort`, `rollback` and `finish` do after the plan is confirmed."""
         cluster = self.cluster(workers_later=kind == "abort")
-        plan = await fence_and_replan(await plan_undo(cluster, kind, run, overrides))
+        planned = await self._past_hook(lambda further: plan_undo(cluster, kind, run, overrides | further))
+        plan = await fence_and_replan(planned)
         self.run = plan.run
         self.world.checker.register_plan(plan)
         self.world.checker.register_undo(plan, plan.undoes)
         return await self.run_attempt(plan, 1, cluster=cluster)
+
+    async def _past_hook[Result](self, command: Callable[[frozenset[str]], Awaitable[Result]]) -> Result:
+        """Act as the operator whom a command tells that a hook may still run: wait for it, and say so."""
+        try:
+            return await command(frozenset())
+        except RefusedError as error:
+            if not error.message.startswith(Check.HOOK_RUNNING):
+                raise
+        await self.world.checker.hooks.wait_for_hooks()
+        return await command(frozenset({Check.HOOK_RUNNING}))
 
     def cluster(self, *, workers_later: bool = False) -> Cluster:
         async def log_in(names: Sequence[str], are_needed: bool) -> Connections:

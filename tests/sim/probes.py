@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import json
+from collections.abc import Iterator
 from datetime import UTC, datetime
 
 from harness.kubernetes_objects import lease_bytes, node_bytes
@@ -201,6 +202,19 @@ async def report_node_lease(world: World, host: SimHost, call: ScriptCall) -> in
     return 0
 
 
+def _started_steps(host: SimHost, state: str) -> Iterator[tuple[str, str, str]]:
+    """Yield the run, the name and the starting time of each step."""
+    for path in host.disk.files_under(state):
+        if path.endswith("/started"):
+            run, _, step, *_ = path.removeprefix(f"{state}/").split("/")
+            yield run, step, host.disk.text(path).rpartition(" ")[2]
+
+
+def list_changes(host: SimHost, state: str) -> str:
+    changing = ("api.proven", "commit.", "release.unkeep", "release.old-files")
+    return "".join(f"{run} {step}\n" for run, step, _ in _started_steps(host, state) if step.startswith(changing))
+
+
 def report_run_lock(host: SimHost, call: ScriptCall, state: str) -> None:
     """Print what `run_facts.sh` prints: the run that holds the host, and the attempts that the host knows."""
     disk = host.disk
@@ -214,6 +228,7 @@ def report_run_lock(host: SimHost, call: ScriptCall, state: str) -> None:
         if path.endswith("/attempt") and path.count("/") == state.count("/") + 2
     ]
     call.print_line(fact("attempts", "".join(f"{path.split('/')[-2]} {disk.text(path)}\n" for path in attempts)))
+    call.print_line(fact("changes", list_changes(host, state)))
     if disk.is_file(f"{state}/claim"):
         silent_s = int(VirtualClock().monotonic() - host.alive_at_s)
         call.print_line(fact("claim", disk.text(f"{state}/claim")))
@@ -224,6 +239,9 @@ async def report_run(world: World, host: SimHost, call: ScriptCall) -> int:
     state, run = call["state"], call["run"]
     disk = host.disk
     report_run_lock(host, call, state)
+    if not run:
+        locks = (f"{name} {time}\n" for name, step, time in _started_steps(host, state) if step == "claim.take")
+        call.print_line(fact("locked_at", "".join(locks)))
     if not run and disk.is_file(f"{state}/claim"):
         run = json.loads(disk.text(f"{state}/claim"))["run"]
     run_dir = f"{state}/{run}"

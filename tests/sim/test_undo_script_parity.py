@@ -12,6 +12,7 @@ from tests.sim.script_parity import (
     KEPT,
     MEMBER,
     OTHER_RUN_LOCK,
+    OWN_RUN_LOCK,
     PLAN,
     RUN_DIR,
     ParityCase,
@@ -47,12 +48,29 @@ UNCHANGED: ScriptValues = {"state": "ROOT/state", "run": UNDONE, "kept": f"ROOT/
 UNTOUCHED: ScriptValues = PUTBACK | {"state": "ROOT/state", "data": "ROOT/data"}
 UNSTARTED: ScriptValues = {"run": UNDONE, "starts": f"ROOT/{UNDONE_DIR}/steps/start."}
 UNDONE_RUN_LOCK = PLAN | OTHER_RUN_LOCK | {f"{UNDONE_DIR}/attempt": "3-x\n"}
+WITHDRAWING = PLAN | OWN_RUN_LOCK | {"state/alive": "", f"{RUN_DIR}/snapshot.db": "new", f"{RUN_DIR}/files/key": "k"}
+TAKEN_OVER = {f"{UNDONE_DIR}/undone": f"{RUN}\n", f"{RUN_DIR}/claim.before": OTHER_RUN_LOCK["state/claim"]}
 
 CASES = [
     ParityCase(
         "claimed by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, UNDONE_RUN_LOCK
     ),
     ParityCase("released by the undone run", "claim/take.sh", {"laptop": "ana@laptop", "undone": UNDONE}, PLAN),
+    ParityCase(
+        "a run that another one has undone",
+        "claim/take.sh",
+        {"laptop": "ana@laptop", "undone": UNDONE},
+        PLAN | {f"{UNDONE_DIR}/attempt": "3-x\n", f"{UNDONE_DIR}/undone": "third\n"},
+    ),
+    ParityCase("a run with a lock of its own", "claim/withdraw.sh", {}, WITHDRAWING),
+    ParityCase("a lock of another run", "claim/withdraw.sh", {}, WITHDRAWING | OTHER_RUN_LOCK),
+    ParityCase("a run that has taken over", "claim/withdraw.sh", {}, WITHDRAWING | TAKEN_OVER),
+    ParityCase(
+        "a second undo of one run",
+        "claim/withdraw.sh",
+        {},
+        WITHDRAWING | TAKEN_OVER | {f"{RUN_DIR}/undone.before": "x"},
+    ),
     ParityCase("lift the undone run's hold", "start/lift.sh", {"undone": UNDONE}, UNDONE_HOLD),
     ParityCase(
         "remove the other run's lines",

@@ -21,6 +21,7 @@ from orchestrator.core.model.plan import Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.runs.result import RunResult
 from orchestrator.engine.coordinator import Coordinator
+from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.stop import StopState
 from tests.sim.clock import VirtualClock, run_in_virtual_time
 from tests.support import builders
@@ -143,7 +144,7 @@ class ScriptedCluster:
             plan_source=AsyncMock(),
             open_source=AsyncMock(),
             confirm_pause=AsyncMock(return_value=self.confirms_pause),
-            hooks=Mock(confirmation_flags=frozenset()),
+            hooks=HookRunner(self.plan, ATTEMPT, self.hosts, VirtualClock(), AsyncMock()),
             workers=self.workers,
             verify_api=self.verify_api,
             stop=self.stop,

@@ -241,8 +241,8 @@ def test_newer_backup_is_never_passed_over_silently(metadata):
 
 def test_unreadable_later_run_takes_the_rollback_away():
     plan = builders.plan()
-    (run,) = past_runs((ObservedRun(plan, {}),), unreadable=["0-earlier", "z-later"])
-    assert run.superseded_by == ("z-later",)
+    (run,) = past_runs((ObservedRun(plan, {}),), ["earlier", "later"], by_time=["later", plan.run, "earlier"])
+    assert run.superseded_by == ("later",)
 
 
 def test_versions_compare_as_numbers():

@@ -8,9 +8,12 @@ import os
 import signal
 import subprocess
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 
+from orchestrator.adapters.runs.hook_process import group_exists
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult
+from orchestrator.core.runs.markers import SIGNALLED, TIMED_OUT
 from orchestrator.core.text import format_duration
 from orchestrator.ports import Clock
 
@@ -24,7 +27,7 @@ async def run_local_command(
 ) -> ActionOutcome:
     """Run a command and wait for it to exit. Its output is appended to the file ``log``.
 
-    The outcome has no exit code if the command timed out or was killed by a signal. If this coroutine is cancelled, the
+    After a timeout or a signal, the exit code is the one that a shell would report. If this coroutine is cancelled, the
     command keeps running.
     """
     try:
@@ -39,12 +42,11 @@ async def run_local_command(
     if process.poll() is None:
         await _terminate(process, clock)
         detail = f"it timed out after {format_duration(timeout_s)} and was killed; its output: {log}"
-        return ActionOutcome(ActionResult.DIED, log=_log_tail(log), detail=detail)
+        return ActionOutcome(ActionResult.DIED, TIMED_OUT, _log_tail(log), detail)
     exit_code = process.returncode
     if exit_code < 0:
-        return ActionOutcome(
-            ActionResult.DIED, log=_log_tail(log), detail=f"killed by signal {-exit_code}; its output: {log}"
-        )
+        detail = f"killed by signal {-exit_code}; its output: {log}"
+        return ActionOutcome(ActionResult.DIED, SIGNALLED - exit_code, _log_tail(log), detail)
     return ActionOutcome(
         ActionResult.FAILED if exit_code else ActionResult.DONE, exit_code, _log_tail(log), f"its output: {log}"
     )
@@ -67,15 +69,13 @@ def _start(argv: Sequence[str], env: Mapping[str, str], log: Path) -> subprocess
 async def _terminate(process: subprocess.Popen[bytes], clock: Clock) -> None:
     """Stop the command and its children, first with SIGTERM and then with SIGKILL."""
     for signal_number in (signal.SIGTERM, signal.SIGKILL):
-        try:
+        with suppress(ProcessLookupError, PermissionError):  # it has just ended, or runs under sudo
             os.killpg(process.pid, signal_number)
-        except ProcessLookupError:
-            return
         deadline_s = clock.monotonic() + _KILL_AFTER_S
-        while process.poll() is None and clock.monotonic() < deadline_s:
+        while clock.monotonic() < deadline_s:
+            if process.poll() is not None and not group_exists(process.pid):
+                return
             await clock.sleep(_POLL_S)
-        if process.poll() is not None:
-            return
 
 
 def _log_tail(log: Path) -> str:

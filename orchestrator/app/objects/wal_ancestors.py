@@ -15,7 +15,8 @@ async def with_ancestors(wal: WalAccess) -> WalAccess:
     keeping_runs = {source.kept_by for source in wal.sources if source.kept_by}
     if wal.cluster is None or not keeping_runs:
         return wal
+    runs = await list_run_ids(wal.cluster)
     oldest = min(keeping_runs)
-    recent_count = sum(run >= oldest for run in await list_run_ids(wal.cluster))
+    recent_count = max((number for number, run in enumerate(runs, 1) if run >= oldest), default=0)
     history = await read_history(wal.cluster, recent_count)
     return replace(wal, ancestors=find_ancestors(history.runs))

@@ -15,6 +15,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.put_back import PutBackUndoPlanner, saved_path, stopped_units, written_paths
+from orchestrator.core.plans.recheck import with_recheck
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.put_back import describe_undone_files
 from orchestrator.errors import RefusedError, UnreachableError, suggest_command
@@ -40,7 +41,8 @@ async def plan_undo_put_back(
         raise refusal
     lost = tuple([line for host in units for line in await _describe_changes(cluster, undone, host)])
     phases = undo.undo_phases()
-    return assemble_plan(cluster, PlanKind.ABORT, run, facts_by_host, phases, estimate, undoes=undone.run, lost=lost)
+    plan = assemble_plan(cluster, PlanKind.ABORT, run, facts_by_host, phases, estimate, undoes=undone.run, lost=lost)
+    return with_recheck(plan, facts_by_host, cluster.scripts) if kind is PlanKind.ROLLBACK else plan
 
 
 async def check_undo_put_back(

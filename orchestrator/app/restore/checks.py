@@ -66,7 +66,7 @@ async def examine_restore(prepared: PreparedRestore, cluster: Cluster) -> Checke
     strategy = resolve_strategy(cluster, request.strategy or prepared.default_strategy(cluster))
     tool = describe_tool(request.tool) if request.tool else None
     refuse_blocked(check_replay_is_confirmed(prepared.scan.parsed))
-    predecessor = await find_predecessor(cluster, take_over) if take_over else None
+    predecessor = await find_predecessor(cluster, take_over, request.overrides) if take_over else None
     remember_authorities(cluster, prepared.scan.outlines)
     preflight, settings = await prepared.check(restore_method(strategy, tool, take_over), cluster)
     await refuse_open_run(cluster, preflight.observation, take_over, prepared.scan.facts.sha256)

@@ -7,7 +7,6 @@ the laptop. It also sends heartbeats to the masters, so that other laptops do no
 import asyncio
 import contextlib
 import logging
-import os
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -16,17 +15,19 @@ from pathlib import Path
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.awaited import remember_ending
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
 from orchestrator.app.runs.extension import RunExtension
 from orchestrator.app.runs.history import lookup_run
+from orchestrator.app.runs.hooks import find_local_hook, local_hook_runner
 from orchestrator.app.runs.leaders import halt_on_changed_leaders, refuse_changed_leaders
 from orchestrator.app.runs.next_backup import look_for_missing_schedule, suggest_backup
 from orchestrator.app.runs.notify import notify
 from orchestrator.app.runs.outage import down_before_run
+from orchestrator.app.runs.preload import preload
 from orchestrator.app.runs.push_sources import PushSources
+from orchestrator.app.runs.recheck import RunRecheck, StalePlanError, end_stale_run
 from orchestrator.app.runs.run_journal import RunJournal, start_journal
 from orchestrator.app.runs.served import (
     ControlPlaneCheck,
@@ -36,6 +37,7 @@ from orchestrator.app.runs.served import (
     query_api_servers,
     query_old_pods,
 )
+from orchestrator.app.runs.takeover import refuse_resumed_predecessor
 from orchestrator.app.runs.workers import RunWorkers
 from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
@@ -45,11 +47,10 @@ from orchestrator.app.session.terminal import ask
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
-from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, LocalHook
-from orchestrator.core.model.outcome import ActionOutcome
 from orchestrator.core.model.plan import Pause, Plan, PlanKind, read_back_fault
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.plans.recheck import is_rechecked
 from orchestrator.core.report.runs.health import unhealthy_error
 from orchestrator.core.report.runs.result import CompletedRun, next_command
 from orchestrator.core.report.runs.waiting import required_health_error, waiting_error
@@ -61,7 +62,8 @@ from orchestrator.core.timeouts import END_HEARTBEAT_S, LEADERS_POLL_S, LEADERS_
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import leader_queries
 from orchestrator.engine.coordinator import Coordinator
-from orchestrator.engine.hooks import HookRunner, RunLocalHook
+from orchestrator.engine.hooks import HookRunner
+from orchestrator.engine.stop import IMMEDIATE_EXIT
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import (
     HaltedError,
@@ -72,10 +74,9 @@ from orchestrator.errors import (
     UnverifiedError,
     suggest_command,
 )
-from orchestrator.ports import Clock
-lazy from orchestrator.app.runs.applications import check_applications
 
-# The report's templates load only now, so that they do not delay the restore.
+# These load once a run begins: see `app.runs.preload`.
+lazy from orchestrator.app.runs.applications import check_applications
 lazy from orchestrator.app.runs.reports import can_operator_open_files, write_command_files, write_report
 lazy from orchestrator.core.report.runs.stored_report import make_report
 
@@ -110,7 +111,7 @@ class Attempt:
         past: The events of earlier attempts, as the hosts report them.
         stored: The plan as it is stored on the hosts, if this attempt executes an amended plan.
         needs_verified_api: Whether the workers restart only if the API servers pass their check.
-        overrides: The checks before a worker's restart that the operator has overridden.
+        overrides: The checks that the operator has overridden for this attempt, beyond those of the plan.
         extension: What the plan's feature adds to the attempt.
         carried: The live objects that the copy of the snapshot has, for the masters to keep.
     """
@@ -141,6 +142,9 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     if attempt.stored is None:  # a stored plan has just been read back
         _refuse_unreadable(plan)
         await refuse_changed_leaders(cluster, plan)
+        if plan.kind is PlanKind.RESTORE and plan.undoes:
+            await refuse_resumed_predecessor(cluster, plan)
+    preload()
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     disks = RunDisks(cluster, plan, new_attempt_name(attempt.number))
@@ -205,6 +209,7 @@ async def _run_attempt(
     transfers = _create_transfers(cluster, plan, attempt_name, bytes_per_s)
     workers = RunWorkers(cluster, stored, set() if attempt.stored else set(cluster.remotes), disks.absent_nodes)
     check = ControlPlaneCheck(cluster, plan)
+    recheck = RunRecheck(cluster, plan, attempt_name, attempt.overrides.union(plan.overrides))
     coordinator = Coordinator(
         plan=plan,
         attempt=attempt_name,
@@ -222,7 +227,7 @@ async def _run_attempt(
             attempt_name,
             cluster.remotes,
             cluster.clock,
-            local_hook_runner(journal.directory, attempt_name, cluster.clock),
+            local_hook_runner(plan, journal.directory, attempt_name, cluster.clock),
             answers,
         ),
         workers=workers,
@@ -231,6 +236,7 @@ async def _run_attempt(
         hasher=MemberHasher(cluster, plan.restored),
         wait_for_leaders=lambda verified_hash: wait_for_leaders(cluster, plan, verified_hash),
         verify_api=check.run if attempt.needs_verified_api else None,
+        recheck=recheck if is_rechecked(plan) else None,
         before_outage=attempt.before_outage,
         after_outage=attempt.after_outage,
         after_api_stop=lambda: halt_on_changed_leaders(cluster, plan),
@@ -259,6 +265,7 @@ async def _run_attempt(
         return replace(completed, total_s=cluster.clock.steady_time() - cluster.started_s)
     finally:
         detaching.cancel()
+        recheck.cancel()
         if transfers:
             await transfers.close()
         journal.close()
@@ -306,6 +313,8 @@ async def _execute(
     except _ImmediateExitError:
         raise
     except OrchestratorError as error:
+        if isinstance(error, StalePlanError):
+            await _withdraw(cluster, coordinator, error)
         await _stop_heartbeats(cluster, coordinator.plan, coordinator.attempt)
         _end_journal(journal, error=error.message, exit_code=error.exit_code)
         if coordinator.result.has_only_leftovers:
@@ -322,6 +331,12 @@ async def _execute(
     return None
 
 
+async def _withdraw(cluster: Cluster, coordinator: Coordinator, error: StalePlanError) -> None:
+    if coordinator.transfers:  # their clean-up needs the run's files on the masters
+        await coordinator.transfers.close()
+    await end_stale_run(cluster, coordinator.plan, coordinator.attempt, error, has_locked=coordinator.has_locked)
+
+
 async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResult:
     """Execute the plan with the coordinator, and record in the result or the error which components are still down."""
     plan = coordinator.plan
@@ -333,10 +348,7 @@ async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResu
         except asyncio.CancelledError:
             if not cluster.stop.signal_number:
                 raise
-            text = "aborted; steps already running on hosts will finish on their own"
-            raise _ImmediateExitError(
-                text, suggest_command("resume"), signal_number=cluster.stop.signal_number
-            ) from None
+            raise _immediate_exit_error(plan, cluster.stop.signal_number) from None
     except OrchestratorError as error:
         # If no step is recorded, or if another run has taken over, only the hosts know what is down.
         if coordinator.records and not isinstance(error, LockedError):
@@ -344,6 +356,13 @@ async def run_coordinator(cluster: Cluster, coordinator: Coordinator) -> RunResu
         raise
     coordinator.result.down = still_down(plan, coordinator.records, already_down)
     return coordinator.result
+
+
+def _immediate_exit_error(plan: Plan, signal_number: int) -> _ImmediateExitError:
+    if hook := find_local_hook(plan):
+        text = f"interrupted; {hook.description}, and the masters stay down"
+        return _ImmediateExitError(text, suggest_command("status", plan.run), signal_number=signal_number)
+    return _ImmediateExitError(IMMEDIATE_EXIT, suggest_command("resume"), signal_number=signal_number)
 
 
 async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Sequence[str]) -> CompletedRun:
@@ -410,25 +429,10 @@ async def _confirm_pause(cluster: Cluster, pause: Pause, answers: frozenset[str]
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         return False
     with cluster.reporter.suspended():
-        return await ask(f"{pause.question} Type yes to continue: ") == "yes"
-
-
-def local_hook_runner(directory: Path, attempt: str, clock: Clock) -> RunLocalHook:
-    """Return a function that runs a hook on the laptop.
-
-    ``directory`` is the run's directory on the laptop, which contains the plan. Each hook's output is written there, to
-    a log that is named after the hook and ``attempt``.
-    """
-
-    async def run(hook: LocalHook, name: str) -> ActionOutcome:
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
-        plan_path = directory / WHOLE_PLAN_FILE
-        if not plan_path.exists():
-            plan_path = directory / "plan.json"
-        env = inherited | hook.env | {PLAN_PATH_ENV: str(plan_path)}
-        return await run_local_command(hook.argv, env, hook.timeout_s, directory / f"{name}-{attempt}.log", clock)
-
-    return run
+        answer = await ask(f"{pause.question} Type yes to continue: ")
+        while answer.lower() not in ("yes", "no", "n", "") and not cluster.stop.requested:
+            answer = await ask("Type yes to continue, or no to exit and leave the masters down: ")
+        return answer.lower() == "yes"
 
 
 def write_attempt_report(plan: Plan, clock: SystemClock, end: CompletedRun | None = None) -> Path | None:

@@ -29,6 +29,7 @@ from orchestrator.core.runs.markers import (
     parse_hold,
     parse_run,
 )
+from orchestrator.core.runs.order import by_lock_time, parse_lock_times
 from orchestrator.core.runs.timeline import Event, marker_events, sort_events
 from orchestrator.core.text import printable
 from orchestrator.engine.observe import raise_if_unreachable, read_bytes
@@ -128,7 +129,8 @@ class RunState:
         attempts: For each master, the name of the newest attempt that has registered there.
         plan_hashes: For each master that has a plan file, the sha256 of that file.
         holds: For each host whose services are held down, the id of the run that placed the hold.
-        undone_by: The id of the run that has undone this run or has begun to undo it, or an empty string.
+        undone_by: The id of the run that has undone this run or has begun to undo it, or an empty string. A run
+            that has withdrawn, because its plan was stale, has undone itself.
         events: The events of the run's steps in chronological order.
     """
 
@@ -140,6 +142,10 @@ class RunState:
     holds: dict[str, str] = field(default_factory=dict)
     undone_by: str = ""
     events: tuple[Event, ...] = ()
+
+    @property
+    def is_withdrawn(self) -> bool:
+        return self.undone_by == self.run
 
     @property
     def newest_attempt(self) -> int:
@@ -201,21 +207,24 @@ async def lookup_run(cluster: Cluster, run: str | None) -> RunState | None:
 
 
 async def list_run_ids(cluster: Cluster) -> list[str]:
-    """Return the ids of all runs that have a directory on a master, newest first. Ids sort by planning time."""
+    """Return the ids of all runs that have a directory on a master, the one that locked them last first."""
     facts = await query_run_facts(cluster, "", cluster.inventory.masters)
-    return sorted({*parse_attempts(fact.get("attempts", "")) for fact in facts.values()})[::-1]
+    now_s = cluster.clock.time()
+    lock_times = [parse_lock_times(fact.get("locked_at", ""), _clock_offset_s(fact, now_s)) for fact in facts.values()]
+    return by_lock_time({*parse_attempts(fact.get("attempts", "")) for fact in facts.values()}, lock_times)
 
 
 async def newest_run(cluster: Cluster) -> RunState:
     """Return the open run, or else the most recent one. Raises UsageError if the masters know no run.
 
-    Backups, salvages and rehearsals also leave a directory on a master. They have no plan, and are skipped.
+    Backups, salvages and rehearsals also leave a directory on a master. They have no plan, and are skipped. So is a
+    run that has withdrawn.
     """
     if state := await lookup_run(cluster, None):
         return state
     for run in await list_run_ids(cluster):
         state = await require_run(cluster, run)
-        if state.plan_hashes or had_plan(state.records):
+        if not state.is_withdrawn and (state.plan_hashes or had_plan(state.records)):
             return state
     cluster.require_masters_connected()
     raise UsageError("no run on any host", suggest_command("runs"))
@@ -302,11 +311,15 @@ def _step_events(
     """Return the step events of all hosts in chronological order, converted to the laptop's clock."""
     events: list[Event] = []
     for name, fact in facts.items():
-        host_time = fact.get("now", "").strip()
-        clock_offset_s = now_s - int(host_time) if host_time.isdecimal() and len(host_time) < 12 else 0
-        is_credible = abs(clock_offset_s) < 365 * 86400
-        events += marker_events(name, fact.get("times", ""), records[name], clock_offset_s if is_credible else 0)
+        events += marker_events(name, fact.get("times", ""), records[name], _clock_offset_s(fact, now_s))
     return sort_events(events)
+
+
+def _clock_offset_s(fact: Mapping[str, str], now_s: float) -> float:
+    """Return how far the laptop's clock is ahead of the host's, or 0 if that is unknown or not credible."""
+    host_time = fact.get("now", "").strip()
+    offset_s = now_s - int(host_time) if host_time.isdecimal() and len(host_time) < 12 else 0
+    return offset_s if abs(offset_s) < 365 * 86400 else 0
 
 
 def refuse_live_holder(state: RunState) -> None:

@@ -16,6 +16,7 @@ from orchestrator.app.runs.history import (
     query_run_facts,
     require_run,
 )
+from orchestrator.app.runs.hooks import find_running_hook
 from orchestrator.app.runs.outage import down_in_cluster, down_in_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
@@ -26,11 +27,20 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.plans.trust import credible_records
+from orchestrator.core.plans.volumes import with_current_hook
 from orchestrator.core.report.runs.history import RunList
-from orchestrator.core.report.runs.status import RunStatus, summarize_status, with_exits
+from orchestrator.core.report.runs.status import (
+    RunStatus,
+    StatusSummary,
+    summarize_status,
+    with_exits,
+    with_running_hook,
+    with_unknown_hooks,
+)
 from orchestrator.core.runs import past
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost, had_plan, has_phase_started
+from orchestrator.core.runs.order import after_predecessors
 from orchestrator.core.runs.parked_pods import PARKED_SCRIPT, describe_wait, planned_pods
 from orchestrator.core.runs.past import ObservedRun, PastRun, RunHistory
 from orchestrator.core.runs.result import StillParked
@@ -64,6 +74,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     summary = summarize_status(
         plan, state.records, state.run_locks, state.undone_by, outage, cluster.clock.time(), down
     )
+    summary = with_hook_choices(summary, cluster, plan, state)
     return RunStatus(
         plan,
         state.records,
@@ -75,6 +86,16 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         shows_history=bool(session.verbose),
         parked_pods=await parked_in_run(cluster, state, plan),
     )
+
+
+def with_hook_choices(summary: StatusSummary, cluster: Cluster, plan: Plan, state: RunState) -> StatusSummary:
+    """Offer only the commands that the state of the run's hook allows."""
+    if not summary.is_open or any(run_lock.is_held for run_lock in state.run_locks.values()):
+        return summary
+    if hook := find_running_hook(plan, state):
+        return with_running_hook(summary, plan, hook)
+    directory = str(local_run_directory(plan.inventory.cluster, plan.run))
+    return with_unknown_hooks(summary, with_current_hook(plan, cluster.inventory), state.records, directory)
 
 
 async def parked_in_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StillParked, ...]:
@@ -120,18 +141,20 @@ async def find_run_and_plan(cluster: Cluster, run: str | None) -> tuple[RunState
 
 async def read_history(cluster: Cluster, limit: int | None = None) -> RunHistory:
     """Read the history of the runs that the masters know, limited to the newest ``limit`` runs if that is given."""
-    readable = []
+    readable = {}
     unreadable = {}
-    for run in (await list_run_ids(cluster))[:limit]:
+    by_time = (await list_run_ids(cluster))[:limit]
+    for run in by_time:
         state = build_run_state(run, await query_run_facts(cluster, run, cluster.inventory.masters), cluster)
         try:
-            readable.append(ObservedRun(await state.read_likely_plan(cluster), state.records, state.undone_by))
+            readable[run] = ObservedRun(await state.read_likely_plan(cluster), state.records, state.undone_by)
         except HaltedError as error:
             if state.plan_hashes:
                 unreadable[run] = error.message
             elif had_plan(state.records):
                 unreadable[run] = f"the plan of run {run} is missing on every master"
-    return RunHistory(past.past_runs(readable, unreadable), unreadable)
+    observed = [readable[plan.run] for plan in after_predecessors([run.plan for run in readable.values()])]
+    return RunHistory(past.past_runs(observed, unreadable, by_time), unreadable, by_time)
 
 
 async def find_lasting_exits(cluster: Cluster, plan: Plan, records: RecordsByHost) -> dict[str, str]:

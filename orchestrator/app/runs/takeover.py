@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from orchestrator.adapters.runs.journal import is_abandoned
 from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
+from orchestrator.app.runs.hooks import refuse_running_hook
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_locked
@@ -21,6 +22,9 @@ from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
 from orchestrator.core.plans.reconcile import median_live_run_lock
 from orchestrator.core.plans.take_over import with_take_over
+from orchestrator.core.plans.volumes import with_volumes_settled
+from orchestrator.core.runs.choices import restore_choices
+from orchestrator.core.runs.hooks import leaves_volumes_in_doubt
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.open_restore import advise_other_snapshot, describe_run_snapshot, restores_other_data
 from orchestrator.core.scripts import scripts_used_by
@@ -29,6 +33,7 @@ from orchestrator.engine.observe import Observation
 from orchestrator.errors import (
     HaltedError,
     LockedError,
+    NotConfirmedError,
     OrchestratorError,
     RefusedError,
     suggest_command,
@@ -46,6 +51,7 @@ class Predecessor:
     run: str
     plan: Plan | None
     has_started_etcd: bool
+    are_volumes_in_doubt: bool = False
 
     @property
     def may_have_replaced_data(self) -> bool:
@@ -62,10 +68,10 @@ class Predecessor:
         return Parking()
 
 
-async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
+async def find_predecessor(cluster: Cluster, run: str, overrides: frozenset[str] = frozenset()) -> Predecessor:
     """Wait until the heartbeat of ``run`` is stale, and return that run as the predecessor of a new restore.
 
-    Raises OrchestratorError if the run has not locked any master.
+    Raises OrchestratorError if the run has not locked any master, or if its hook may still run.
     """
     state = await wait_until_abandoned(cluster, await require_run(cluster, run))
     if not state.run_locks:
@@ -74,9 +80,24 @@ async def find_predecessor(cluster: Cluster, run: str) -> Predecessor:
         )
     has_started_etcd = has_phase_started(state.records, PhaseName.START)
     try:
-        return Predecessor(run, await state.read_likely_plan(cluster), has_started_etcd)
+        plan = await state.read_likely_plan(cluster)
     except HaltedError:
-        return Predecessor(run, None, has_started_etcd)
+        has_reached_volumes = has_phase_started(state.records, PhaseName.VOLUMES)
+        return Predecessor(run, None, has_started_etcd, has_reached_volumes and not has_started_etcd)
+    refuse_running_hook(cluster, plan, state, overrides)
+    return Predecessor(run, plan, has_started_etcd, leaves_volumes_in_doubt(plan, state.records))
+
+
+async def refuse_resumed_predecessor(cluster: Cluster, plan: Plan) -> None:
+    """Raise OrchestratorError if a colleague has resumed the run that the plan takes over, while the plan waited."""
+    state = await wait_until_abandoned(cluster, await require_run(cluster, plan.undoes))
+    with suppress(HaltedError):  # its plan is unreadable, so nobody can resume it
+        predecessor = await state.read_likely_plan(cluster)
+        refuse_running_hook(cluster, predecessor, state, frozenset(plan.overrides))
+        if leaves_volumes_in_doubt(predecessor, state.records) and not plan.steps_in(PhaseName.VOLUMES):
+            problem = f"run {plan.undoes} has reached the persistent volumes since the plan was made"
+            again = suggest_command("restore", **restore_choices(plan))
+            raise NotConfirmedError(f"{problem}; nothing was changed", again, is_lasting=False)
 
 
 async def refuse_open_run(cluster: Cluster, observation: Observation, taken_over: str, sha256: str) -> None:
@@ -122,6 +143,8 @@ def take_over_from(
     """Return the restore plan, amended to take over from the predecessor."""
     masters = build_masters(plan.inventory, facts_by_host, plan.run)
     phases = with_take_over(plan.phases, masters, predecessor.run, predecessor.plan)
+    if predecessor.are_volumes_in_doubt:
+        phases = with_volumes_settled(phases, masters[0].name, predecessor.run)
     if predecessor.plan:
         phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, stops_pods=True))
     lost = (

@@ -18,6 +18,7 @@ from orchestrator.core.model.plan import Estimate, Phase, Plan, PlanKind, Strate
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.settings import PlannedSettings
+from orchestrator.core.plans.recheck import is_rechecked, with_recheck
 from orchestrator.core.plans.summary import binding_facts
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.core.transfer.relay import Relay
@@ -67,7 +68,7 @@ def assemble_plan(
     **details: Unpack[OptionalPlanFields],
 ) -> Plan:
     """Build the plan of the run with the id ``run``, including the text of every script that its phases use."""
-    return Plan(
+    plan = Plan(
         kind=kind,
         run=run,
         made_at_utc=cluster.clock.now_utc(),
@@ -83,6 +84,7 @@ def assemble_plan(
         phases=phases,
         **details,
     )
+    return with_recheck(plan, facts_by_host, cluster.scripts) if is_rechecked(plan) else plan
 
 
 def no_outage_estimate(total_s: int, kept_bytes: int = 0) -> Estimate:

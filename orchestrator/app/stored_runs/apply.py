@@ -22,7 +22,9 @@ from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.checks.bump import stale_bump_reason
 from orchestrator.core.checks.encryption import describe_changed_keys
+from orchestrator.core.checks.stale_plan import describe_other_runs
 from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.hosts.current_data import CurrentData
 from orchestrator.core.hosts.history import was_placed_later
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -94,7 +96,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
         raise stale_plan_error(plan, f"its edits of the snapshot are those of {printable(plan.made_by)}")
     method = restore_method(plan.strategy, plan.tool, plan.undoes)
     if plan.undoes:
-        await find_predecessor(cluster, plan.undoes)
+        await find_predecessor(cluster, plan.undoes, frozenset(plan.overrides))
     snapshot = plan.snapshot
     if snapshot and plan.rebuild:
         snapshot = after_move(snapshot, plan.rebuild.move)
@@ -110,6 +112,8 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     changes = _describe_changes(cluster, plan, binding_facts(cluster.inventory, preflight.observation.facts_by_host))
     changes += await _changed_manifests(cluster, plan)
     facts_by_host = preflight.observation.facts_by_host
+    masters = [host.name for host in cluster.inventory.masters]
+    changes += describe_other_runs(plan, {name: CurrentData.of(facts_by_host[name]) for name in masters})
     changes += describe_changed_keys(plan.key_fingerprints, facts_by_host)
     if reason := stale_bump_reason(plan.bump, plan.inventory, facts_by_host, method, is_in_copy=plan.is_bump_in_copy):
         changes.append(reason)
@@ -117,8 +121,7 @@ async def refuse_stale_plan(cluster: Cluster, plan: Plan, manifests: ManifestTex
     if changes:
         raise stale_plan_error(plan, "; ".join(changes))
     note_strangers(cluster, preflight.findings)
-    masters = (facts_by_host[host.name] for host in cluster.inventory.masters)
-    if snapshot and not all(was_placed_later(facts, snapshot) for facts in masters):
+    if snapshot and not all(was_placed_later(facts_by_host[name], snapshot) for name in masters):
         await skip_departed(cluster, plan, is_restored=False)
 
 

@@ -10,6 +10,7 @@ from orchestrator import __version__
 from orchestrator.adapters.build import release_label
 from orchestrator.app.runs.awaited import awaited_runs
 from orchestrator.app.runs.history import RunState, newest_run
+from orchestrator.app.runs.hooks import refuse_running_hook
 from orchestrator.app.runs.workers import with_current_workers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.stored_runs.loading import LoadedRun, load_run, wait_for_stale_heartbeat
@@ -17,6 +18,7 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.leave_out import refuse_minority
 from orchestrator.core.plans.trust import foreign_parts
+from orchestrator.core.plans.volumes import describe_changed_hook, with_current_hook
 from orchestrator.core.runs.late import late_masters, late_refusal_reason
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.status import is_released, masters_without_markers, missing_markers
@@ -42,7 +44,9 @@ async def find_awaited_run(cluster: Cluster) -> str | None:
     return state.run
 
 
-async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, Plan]:
+async def prepare_resume(
+    cluster: Cluster, run: str | None, overrides: frozenset[str] = frozenset(), *, volumes_done: bool = False
+) -> tuple[LoadedRun, Plan]:
     """Wait until no other process is executing the run, and return the run and the plan with which to continue it.
 
     Raises OrchestratorError if the run cannot be resumed.
@@ -58,7 +62,10 @@ async def prepare_resume(cluster: Cluster, run: str | None) -> tuple[LoadedRun, 
     require_markers(loaded.plan, state, late)
     require_enough_masters(loaded.plan, state)
     require_late_allowed(loaded.plan, state, late)
-    return loaded, await with_current_workers(loaded.cluster, loaded.plan)
+    refuse_running_hook(cluster, loaded.plan, state, overrides, is_confirmed=volumes_done)
+    if changed := describe_changed_hook(loaded.plan, cluster.inventory):
+        cluster.reporter.note(changed)
+    return loaded, await with_current_workers(loaded.cluster, with_current_hook(loaded.plan, cluster.inventory))
 
 
 def ended_before_replacement(plan: Plan, state: RunState) -> bool:

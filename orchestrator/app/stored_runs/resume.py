@@ -29,6 +29,7 @@ class ResumeRequest:
     run: str | None
     snapshot: SnapshotRequest | None
     options: RunOptions
+    overrides: frozenset[str] = frozenset()
 
     @property
     def names_file(self) -> bool:
@@ -44,11 +45,12 @@ async def resume(request: ResumeRequest, session: Session) -> CompletedRun:
         await _refuse_other_snapshot(snapshot.path, cluster, request.run)
     await confirm_destroyed(session, cluster.inventory.left_out)
     run = request.run or await find_awaited_run(cluster)
-    return await continue_run(session, cluster, run, Attempt(request.options, snapshot.path if snapshot else None))
+    attempt = Attempt(request.options, snapshot.path if snapshot else None, overrides=request.overrides)
+    return await continue_run(session, cluster, run, attempt)
 
 
 async def continue_run(session: Session, cluster: Cluster, run: str | None, attempt: Attempt) -> CompletedRun:
-    loaded, plan = await prepare_resume(cluster, run)
+    loaded, plan = await prepare_resume(cluster, run, attempt.overrides, volumes_done=attempt.options.volumes_done)
     state = loaded.state
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")

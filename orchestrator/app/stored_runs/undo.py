@@ -16,6 +16,7 @@ from orchestrator.app.old_settings.preparation import require_kept_manifests, re
 from orchestrator.app.put_back.undo import check_undo_put_back, plan_undo_put_back
 from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
 from orchestrator.app.runs.history import lookup_run, require_run
+from orchestrator.app.runs.hooks import refuse_running_hook
 from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
 from orchestrator.app.runs.outage import down_in_run
@@ -44,6 +45,7 @@ from orchestrator.core.checks.returning_files import (
 from orchestrator.core.hosts.completion import complete_from_plan
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodListing, host_volume_words
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -63,6 +65,7 @@ from orchestrator.core.plans.undo.target import (
     describe_undo_loss,
     estimate_undo,
 )
+from orchestrator.core.plans.volumes import describe_changed_hook
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import lacking_masters, with_choices_of, with_overrides_of
@@ -235,7 +238,8 @@ async def _plan_undo_of_newest(
     """Plan a `rollback` of the newest run in effect, or a `finish` of the newest one that has files left."""
     runs = history.runs
     in_effect = [past for past in runs if not past.undone_by or past.is_cancelled]
-    candidates = [past for past in in_effect if _applies_to(kind, past.plan)]
+    # A run that has lost the race for the locks has changed nothing.
+    candidates = [past for past in in_effect if _applies_to(kind, past.plan) and past.stopped_in != PhaseName.CLAIM]
     if not candidates:
         _refuse_ambiguous_choice(kind, history, None)
         cluster.require_masters_connected()  # an unreachable master may have the run
@@ -261,12 +265,11 @@ def _applies_to(kind: PlanKind, target: Plan) -> bool:
 
 def _refuse_ambiguous_choice(kind: PlanKind, history: RunHistory, candidate: PastRun | None) -> None:
     """Raise RefusedError if a run with an unreadable plan is newer than ``candidate``, the run to be chosen."""
-    for run, reason in history.unreadable.items():
-        if candidate is None or run > candidate.plan.run:
-            raise RefusedError(
-                f"cannot tell which run to {kind}: {reason}; to {kind} another run, pass its id",
-                suggest_command("runs"),
-            )
+    for run in history.unreadable_after(candidate.plan.run) if candidate else history.unreadable:
+        raise RefusedError(
+            f"cannot tell which run to {kind}: {history.unreadable[run]}; to {kind} another run, pass its id",
+            suggest_command("runs"),
+        )
 
 
 def _last_undo(run: str | None, runs: Sequence[PastRun]) -> str | None:
@@ -299,6 +302,11 @@ async def _plan_undo(
     else:
         _require_applicable(kind, loaded)
     undone = loaded.plan
+    if kind.reverts_a_run:
+        latest = failed or loaded
+        refuse_running_hook(cluster, latest.plan, latest.state, overrides)
+        if changed := describe_changed_hook(undone, cluster.inventory):
+            cluster.reporter.note(changed)
     rolls_back_restore = kind is PlanKind.ROLLBACK and undone.kind is PlanKind.RESTORE
 
     # Examine the hosts as they will be once the undo has moved their earlier manifests back.
@@ -342,6 +350,7 @@ async def _plan_undo(
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
         plan = plan.model_copy(update={"lost": (*plan.lost, *salvaged, *kept)})
+    overridden += tuple(overrides & {Check.HOOK_RUNNING})
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs, loss)
 
 
@@ -421,9 +430,18 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
     run = undo.target.plan.run
     state = await require_run(loaded.cluster, run)
     refreshed = replace(loaded, state=replace(state, records=credible_records(loaded.plan, state.records)))
-    new_plan, _ = await _build_plan(
-        undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed, undo.runs
-    )
+    if undo.kind.reverts_a_run:  # a colleague may have resumed the run meanwhile
+        latest = await require_run(loaded.cluster, undo.failed.plan.run) if undo.failed else state
+        refuse_running_hook(loaded.cluster, undo.latest.plan, latest, frozenset(undo.overrides))
+    try:
+        new_plan, _ = await _build_plan(
+            undo.kind, refreshed, undo.facts_by_host, undo.pods, undo.plan.run, undo.other_runs, undo.failed, undo.runs
+        )
+    except RefusedError as refusal:
+        if undo.kind is PlanKind.ABORT:
+            raise
+        problem = f"run {run} has changed since its plan was shown, and nothing was changed: {refusal.message}"
+        raise NotConfirmedError(problem, suggest_command("check"), is_lasting=False) from refusal
     if new_plan.phases != undo.plan.phases:
         raise NotConfirmedError(
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False

@@ -24,7 +24,7 @@ from orchestrator.core.checks.hosts import (
 from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod, check_manual_strategy
 from orchestrator.core.checks.membership import check_membership
 from orchestrator.core.checks.node import check_kubelet_and_runtime, check_start_requirements
-from orchestrator.core.checks.quorum import check_quorum
+from orchestrator.core.checks.quorum import check_quorum, warn_of_returning_quorum
 from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
 from orchestrator.core.checks.split import check_split_cluster
 from orchestrator.core.checks.start import check_can_start
@@ -65,6 +65,8 @@ def check_all(
         *check_stale_watches(inventory, facts_by_host, method),
     )
     findings += tuple(check_manual_strategy(inventory, facts_by_host, method)) if method.strategy == "manual" else ()
+    if snapshot and Check.QUORUM_HEALTHY in overrides:
+        findings += tuple(warn_of_returning_quorum(Membership(inventory, facts_by_host)))
     return sort_findings(_without_consequences([apply_overrides(finding, overrides) for finding in findings]))
 
 

@@ -42,6 +42,13 @@ def check_quorum(membership: Membership, *, restores: bool) -> Iterator[Finding]
         yield block(Check.QUORUM_UNKNOWN, "", what, remedy, can_override=True)
 
 
+def warn_of_returning_quorum(membership: Membership) -> Iterator[Finding]:
+    """With `--override quorum-healthy`, a plan without a quorum also runs if one returns, but cannot prepare for it."""
+    if not any(side.serving for side in membership.sides):
+        what = "if etcd recovers before the restore stops it, its newer writes, Jobs and PVs are not protected"
+        yield warn(Check.QUORUM_RETURNS, "", what, "without --override quorum-healthy, the restore would stop instead")
+
+
 def _describe_last_write(facts: HostFacts) -> str:
     if not facts.volume.data_written_s:
         return "it has no data" if not facts.volume.members_on_disk else "the last write to its data is unknown"

@@ -11,6 +11,7 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool
 from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, Kubelet, StaticPod
 from orchestrator.core.hosts.trust import StartRequirements, Trust
+from orchestrator.core.model.baseline import DataChange, DirectoryId
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.timeouts import HEARTBEAT_S
 from orchestrator.etcd import versions
@@ -229,6 +230,7 @@ class VolumeFacts:
         data_written_s: When the database was last written, in seconds since 1970.
         data_placed_s: When the `member` directory was last created, renamed or given an owner (its ctime). A running
             etcd writes only in its subdirectories.
+        directory: Identifies the `member` directory; None if there is none.
         keeps_beside: Whether a restore can move the old data to a directory next to the data volume. This requires that
             the volume is not a mount point and is on the same disk as its parent directory.
         is_unused: Whether the member responds but does not have this database open.
@@ -249,6 +251,7 @@ class VolumeFacts:
     database_bytes: int = 0
     data_written_s: int = 0
     data_placed_s: int = 0
+    directory: DirectoryId | None = None
     keeps_beside: bool = True
     is_unused: bool = False
     open_member: str | None = None
@@ -354,12 +357,14 @@ class RunMarkers:
         hold: The id of the run that keeps this host's services stopped, if any.
         bumped_to: The highest revision to which any plan stored on this host raises etcd's revision; 0 if none does.
         attempts: The newest attempt of each run, by run id.
+        changes: The steps with which runs have changed the host's data or files.
     """
 
     run_lock: RunLock | None = None
     hold: str = ""
     bumped_to: int = 0
     attempts: dict[str, str] = field(default_factory=dict)
+    changes: frozenset[DataChange] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,8 @@ from orchestrator.core.hosts.start_requirements import read_start_requirements
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.values import is_host_path
-from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_hold, parse_run
+from orchestrator.core.model.baseline import DirectoryId
+from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_changes, parse_hold, parse_run
 from orchestrator.core.text import printable, to_int
 from orchestrator.formats import NEWER_RELEASE_MESSAGE, NewerFormatError, check_format
 
@@ -86,6 +87,7 @@ def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> 
         hold=parse_hold(facts.get("hold", "")),
         bumped_to=parse_bumps(facts.get("bumped_to", "")) if host.role is not Role.WORKER else 0,
         attempts=parse_attempts(facts.get("attempts", "")),
+        changes=parse_changes(facts.get("changes", "")),
     )
     kubelet = parse_kubelet(facts, machine.units.get(f"{host.units.kubelet}.service"))
     archivers = facts.get("wal_archivers", "")
@@ -108,6 +110,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         database_bytes=to_int(facts.get("database_bytes", "")),
         data_written_s=to_int(facts.get("data_written", "")),
         data_placed_s=to_int(facts.get("data_placed", "")),
+        directory=parse_directory_id(facts.get("directory_id", "")),
         keeps_beside=bool(stat) and stat[0] == facts.get("parent_device", "").strip(),
         is_unused="database_unused" in facts,
         open_member=open_member if open_member.startswith("/") and open_member.isprintable() else None,
@@ -139,6 +142,11 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
     api = replace(host_facts.api, etcd_answers=read_etcd_answers(facts))
     needs = read_start_requirements(facts)
     return replace(host_facts, machine=machine, volume=volume, member=member, api=api, needs=needs)
+
+
+def parse_directory_id(text: str) -> DirectoryId | None:
+    inode, _, path = text.strip().partition(" ")
+    return DirectoryId(path=path, inode=printable(inode[:64])) if is_host_path(path) else None
 
 
 def with_real_paths(member: MemberFacts, text: str) -> MemberFacts:

@@ -59,4 +59,4 @@ def command_line(argv: tuple[str, ...], env: dict[str, str]) -> tuple[str, ...]:
 
 
 BEGUN_SUFFIX = ".begun"
-"""The suffix of the marker that records the start of a ``LocalHook``. The marker for its result has no suffix."""
+"""The suffix of the marker that records the start of a ``LocalHook`` or a pause. That for its result has none."""

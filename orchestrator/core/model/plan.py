@@ -15,6 +15,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.applications import Applications, MovedDisk, Protection, ProtectiveWrite, needs_copy
+from orchestrator.core.model.baseline import Baseline
 from orchestrator.core.model.call import Call, Exec, Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
@@ -82,6 +83,7 @@ Format 16 adds more kinds of writes and facts to ``placement``.
 Format 17 has all protective writes in ``protection``, and drops ``default_writes``, ``keeps_status`` and
 ``keeps_gates``. It adds the applications' ``restored``, and ``jobs_since`` and ``volumes_since`` in ``parking``.
 Format 18 drops ``secret_keys`` from ``snapshot`` and ``copied_from``.
+Format 19 adds ``baseline``, the claim phase's ``queries``, a pause's ``is_recorded``, and more kinds of writes.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
@@ -170,11 +172,16 @@ class Push(Frozen):
 
 
 class Pause(Frozen):
-    """An action that waits for the operator to confirm ``question``, at a prompt or with the option ``answer_flag``."""
+    """An action that waits for the operator to confirm ``question``, at a prompt or with the option ``answer_flag``.
+
+    Attributes:
+        is_recorded: Whether the masters record that the run has reached the pause. False before format 19.
+    """
 
     kind: Literal["pause"] = "pause"
     question: str
     answer_flag: str
+    is_recorded: bool = False
 
 
 class Reboot(Frozen):
@@ -292,8 +299,8 @@ class Phase(Frozen):
     Attributes:
         pod_steps: The steps that stop pods and release kubelets. They run beside ``steps``, and an unreachable host
             is reported but does not halt the run (see `engine.pod_steps`).
-        queries: The calls that watch and release parked pods. The engine adds the pods that each call concerns (see
-            `engine.parked_pods`).
+        queries: In the claim phase, the calls that check that the plan is still safe. In the api phase, those that
+            watch and release parked pods; the engine adds the pods that each concerns (see `engine.parked_pods`).
         batch: The number of steps that run at once with `Order.ROLLING`.
         max_failures: The number of failed steps that `Order.ROLLING` tolerates.
         requires: A precondition that earlier phases have established. It is checked before the first step, under the
@@ -398,6 +405,7 @@ class Plan(Frozen):
         rebuild: What `--with-secrets` installs, or None without that option.
         newcomer: How the empty machine of a `join` gets its settings.
         facts: The facts of each master on which the plan depends.
+        baseline: The data on which the plan is based. Null before format 19, and if the run does not check it again.
         overrides: The names of the preflight checks that the operator has overridden.
         host_keys: The SSH host key of each host at planning time.
         key_fingerprints: The encryption keys of each host at planning time, with which a rollback compares its keys.
@@ -440,6 +448,7 @@ class Plan(Frozen):
     newcomer: NewMasterSettings | None = None
     inventory_path: str = ""
     facts: tuple[MasterFacts, ...] = ()
+    baseline: Baseline | None = None
     overrides: tuple[str, ...] = ()
     host_keys: dict[str, str] = Field(default_factory=dict)
     key_fingerprints: dict[str, tuple[KeyFingerprint, ...]] = Field(default_factory=dict)

@@ -10,6 +10,7 @@ from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.plans.leave_out import leave_out
+from orchestrator.core.plans.volumes import with_current_limits
 from orchestrator.core.scripts import Scripts, host_calls
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.errors import HaltedError
@@ -74,7 +75,8 @@ def foreign_policy(plan: Plan, inventory: Inventory) -> tuple[str, ...]:
     Return an empty tuple if the plan has the same hook as the operator's inventory, or no hook.
     """
     planned = plan.inventory.policies.volumes
-    is_foreign = isinstance(planned, VolumesHook) and planned != inventory.policies.volumes
+    current = inventory.policies.volumes
+    is_foreign = isinstance(planned, VolumesHook) and with_current_limits(planned, current) != current
     return ("the inventory's volumes policy",) if is_foreign else ()
 
 

@@ -8,8 +8,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, Hook, LocalHook
-from orchestrator.core.model.plan import Pause, Phase, PlanKind, Probe, Step
+from orchestrator.core.model.plan import Pause, Phase, Plan, PlanKind, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.master import Master
 from orchestrator.core.plans.steps import make_phase
@@ -71,7 +72,7 @@ def volumes_phase(
 
 def pause_step(host: str, title: str, question: str) -> Step:
     """Return a step that waits for the operator's confirmation, and records the confirmation on ``host``."""
-    act = Pause(question=question, answer_flag=VOLUMES_DONE_OPTION)
+    act = Pause(question=question, answer_flag=VOLUMES_DONE_OPTION, is_recorded=True)
     return Step(id=f"{StepName.VOLUMES_PAUSE}/{host}", host=host, title=title, act=act, rerunnable=True)
 
 
@@ -139,3 +140,58 @@ def with_hook_masters(step: Step, masters: Sequence[str]) -> Step:
         return step
     env = step.act.env | {MASTERS_ENV: " ".join(masters)}
     return step.model_copy(update={"act": step.act.model_copy(update={"env": env})})
+
+
+def with_current_limits(planned: VolumesHook, current: Volumes | VolumesHook | None) -> VolumesHook:
+    """Return the plan's hook with the inventory's `timeout_s` and `rerunnable`, if that has the same programs."""
+    if not isinstance(current, VolumesHook):
+        return planned
+    is_same = (planned.hook, planned.undo, planned.on) == (current.hook, current.undo, current.on)
+    return current if is_same else planned
+
+
+def with_current_hook(plan: Plan, inventory: Inventory) -> Plan:
+    """Return the plan with the inventory's limits for its hook, which the operator changes after a timeout."""
+    planned = plan.inventory.policies.volumes
+    if not isinstance(planned, VolumesHook):
+        return plan
+    current = with_current_limits(planned, inventory.policies.volumes)
+    if current == planned:
+        return plan
+    phases = []
+    for phase in plan.phases:
+        steps = tuple(_with_limits(step, current) for step in phase.steps)
+        phases.append(phase.model_copy(update={"steps": steps}))
+    policies = plan.inventory.policies.model_copy(update={"volumes": current})
+    changed = plan.inventory.model_copy(update={"policies": policies})
+    return plan.model_copy(update={"phases": tuple(phases), "inventory": changed}).with_stored_bytes(plan.text)
+
+
+def _with_limits(step: Step, policy: VolumesHook) -> Step:
+    if not isinstance(step.act, Hook | LocalHook):
+        return step
+    act = step.act.model_copy(update={"timeout_s": policy.timeout_s})
+    return step.model_copy(update={"act": act, "rerunnable": policy.rerunnable})
+
+
+def describe_changed_hook(plan: Plan, inventory: Inventory) -> str | None:
+    """Say whose hook applies, if the inventory's has changed since the plan."""
+    planned = plan.inventory.policies.volumes
+    if not isinstance(planned, VolumesHook) or planned == inventory.policies.volumes:
+        return None
+    current = with_current_limits(planned, inventory.policies.volumes)
+    if current == planned:
+        return f"`policies.volumes` has changed, but the hook of run {plan.run} applies"
+    limits = f"timeout_s: {current.timeout_s:g}, rerunnable: {str(current.rerunnable).lower()}"
+    return f"the hook's limits have changed, and those of the inventory apply: {limits}"
+
+
+def with_volumes_settled(phases: Sequence[Phase], master: str, run: str) -> tuple[Phase, ...]:
+    """Return a restore's phases with a pause, unless they restore the volumes that ``run`` has left in doubt."""
+    question = f"Run {run} may have left the persistent volumes half restored. Complete or revert them now. Done?"
+    pause = pause_step(master, "wait until the persistent volumes are complete", question)
+    settled = []
+    for phase in phases:
+        needs_pause = phase.name is PhaseName.VOLUMES and not phase.steps
+        settled.append(phase.model_copy(update={"steps": (pause,), "note": ""}) if needs_pause else phase)
+    return tuple(settled)

@@ -5,8 +5,8 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
 from orchestrator.errors import Change, Exactly
 
-_UNDO_OVERRIDES = frozenset((Check.OLD_QUORUM, Check.SUPERSEDED))
-"""These do not apply to a restore."""
+_UNDO_OVERRIDES = frozenset((Check.OLD_QUORUM, Check.SUPERSEDED, Check.HOOK_RUNNING))
+"""These were about an earlier run, and do not apply to the next restore."""
 
 
 def restore_overrides(plan: Plan) -> set[str]:

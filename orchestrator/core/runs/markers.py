@@ -8,8 +8,9 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from orchestrator.core.model.baseline import DataChange
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, Output, SettleResult
-from orchestrator.core.model.step_name import PhaseName, step_phase
+from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
 from orchestrator.core.text import to_int
 from orchestrator.reasons import InvalidValueError
 
@@ -21,7 +22,7 @@ RecordsByHost = Mapping[str, Sequence[ActionRecord]]
 
 TIMED_OUT = 124
 """The exit status of coreutils ``timeout`` after it has killed the command."""
-_SIGNALLED = 128
+SIGNALLED = 128
 """The base of the exit status of a killed command. The shell adds the signal's number to it."""
 
 _RUN = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
@@ -64,9 +65,19 @@ def parse_attempts(text: str) -> dict[str, str]:
     return attempts
 
 
+def parse_changes(text: str) -> frozenset[DataChange]:
+    """Parse the `RUN STEP` lines of the shell function ``data_changes``. Other lines are skipped."""
+    changes = set()
+    for words in _split_words(text):
+        match words:
+            case [run, step] if parse_run(run) and (name := step_name(step)):
+                changes.add(DataChange(run=run, step=name.value))
+    return frozenset(changes)
+
+
 def was_killed(exit_code: int) -> bool:
     """Return whether the exit status means that a timeout or a signal killed the command."""
-    return exit_code == TIMED_OUT or exit_code > _SIGNALLED
+    return exit_code == TIMED_OUT or exit_code > SIGNALLED
 
 
 @dataclass(frozen=True, slots=True)

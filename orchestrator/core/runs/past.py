@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -29,7 +30,7 @@ class PastRun:
         stopped_in: The phase that the run did not complete, or empty if the run is complete.
         finished_by: The id of the `finish` run that has deleted the old data left by this run, if any.
         commands: The commands that still apply to the run: `rollback`, `finish`, both or neither.
-        superseded_by: The run ids of the later restores that are still in effect.
+        superseded_by: The run ids of the later restores that are still in effect, the newest last.
     """
 
     plan: Plan
@@ -49,18 +50,28 @@ class PastRun:
 class RunHistory:
     """The runs that are recorded on the masters, newest first.
 
-    ``unreadable`` maps the id of each run that could not be read to the reason.
+    ``unreadable`` maps the id of each run that could not be read to the reason. ``by_time`` has the ids of both kinds.
     """
 
     runs: tuple[PastRun, ...] = ()
     unreadable: Mapping[str, str] = field(default_factory=dict)
+    by_time: Sequence[str] = ()
+
+    def unreadable_after(self, run: str) -> list[str]:
+        return _unreadable_after(run, self.unreadable, self.by_time)
 
 
-def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ()) -> tuple[PastRun, ...]:
+def _unreadable_after(run: str, unreadable: Collection[str], by_time: Sequence[str]) -> list[str]:
+    return [other for other in takewhile(lambda other: other != run, by_time) if other in unreadable]
+
+
+def past_runs(
+    observed: Sequence[ObservedRun], unreadable: Collection[str] = (), by_time: Sequence[str] = ()
+) -> tuple[PastRun, ...]:
     """Work out what can still be done with each run. The runs are given and returned newest first.
 
     ``unreadable`` has the ids of runs that could not be read. Such a run may have been a restore, so it counts as
-    superseding all earlier runs.
+    superseding all that follow it in ``by_time``.
     """
     finished: dict[str, str] = {}
     for run in observed:
@@ -68,16 +79,15 @@ def past_runs(observed: Sequence[ObservedRun], unreadable: Collection[str] = ())
             finished |= dict.fromkeys(_finished_by(run.plan), run.plan.run)
     reverting_runs = {run.plan.run for run in observed if run.plan.kind.reverts_a_run}
     runs = []
-    later_restores: set[str] = set()
+    later_restores: list[str] = []
     for run in observed:
         name = run.plan.run
         finished_by = finished.get(name, "")
-        later_unreadable = {other for other in unreadable if other > name}  # an id begins with the time
-        superseded_by = tuple(sorted(later_restores | later_unreadable))
+        superseded_by = (*reversed(_unreadable_after(name, unreadable, by_time)), *reversed(later_restores))
         commands = _possible_commands(run, finished_by, superseded_by)
         runs.append(PastRun(run.plan, _stopped_in(run), run.undone_by, finished_by, commands, superseded_by))
         if _is_in_effect(run, reverting_runs):
-            later_restores.add(name)
+            later_restores.append(name)
     return tuple(runs)
 
 

@@ -45,7 +45,9 @@ Theory of operation
    moves data also takes the lock of etcd's database. `core.plans.pods` explains when pods stop and workers are held.
 7. A run never deletes files that it did not create. It renames them instead, and adds the run's id to their names.
 8. No master starts until every master is verified to be in the same state, or is late and held.
-9. A host's failure is a value. Only a failure of this tool itself is an exception.
+9. What was observed before a wait may be false after it. Under its locks, just before its first change, a run checks
+   that nothing has made its plan dangerous (`core.checks.stale_plan`). If something has, the run withdraws.
+10. A host's failure is a value. Only a failure of this tool itself is an exception.
 
 A resumed run continues at the last phase in which any step has started, according to the markers on the hosts. It
 checks that phase's steps and preconditions again.
@@ -57,7 +59,7 @@ from dataclasses import dataclass
 from orchestrator.core.model.hooks import BEGUN_SUFFIX
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Phase, Plan, Step
-from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.model.step_name import PhaseName, StepName, step_phase
 
 GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
 """The step name under which locks are released after a failed claim phase. The normal name, `release.claim`, would
@@ -117,6 +119,23 @@ def give_back_steps(plan: Plan, failed: Phase, hosts: Sequence[str]) -> list[Ste
         return []
     releases = [step for step in plan.steps_in(PhaseName.RELEASE) if step.name == StepName.RELEASE_CLAIM]
     return [step for step in releases if step.host in hosts]
+
+
+def first_change(plan: Plan) -> Phase | None:
+    """Return the first phase that stops, replaces or deletes anything."""
+    for phase in plan.phases:
+        if phase.name in (PhaseName.STOP, PhaseName.COMMIT) or phase.destructive:
+            return phase
+    return None
+
+
+def has_changed_anything(plan: Plan, records: Sequence[ActionRecord]) -> bool:
+    """Return whether a step of that phase or a later one has begun. A hold alone stops nothing."""
+    first = first_change(plan)
+    if first is None:
+        return False
+    later = {phase.name for phase in plan.phases[plan.phases.index(first) :]}
+    return any(step_phase(record.step) in later and record.step != StepName.STOP_HOLD for record in records)
 
 
 def point_of_no_return(plan: Plan) -> Phase | None:

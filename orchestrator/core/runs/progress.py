@@ -10,9 +10,7 @@ from itertools import pairwise
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
 from orchestrator.core.model.outcome import (
-    ActionOutcome,
     ActionRecord,
-    ActionResult,
     ActionState,
     ProbeAnswer,
     ProbeVerdict,
@@ -223,36 +221,7 @@ def step_failure_error(phase: PhaseName, failures: Sequence[StepResult], run: st
         return _unverified_error(text, run, has_exited=any(result.has_exited for result in failures))
     unreachable = [*result.unreachable for result in failures]
     slow = [*result.slow for result in failures]
-    return _hook_error(text, failures, run) or _halted_error(phase, text, run, unreachable, slow)
-
-
-def _hook_error(text: str, failures: Sequence[StepResult], run: str) -> HaltedError | None:
-    """Return the error for a failed hook, or None if no hook failed.
-
-    The error suggests `resume`, which runs the hook again. After an interrupted hook it suggests no command, because
-    the operator must first check what the hook did.
-    """
-    flag = ""
-    is_in_doubt = False
-    for result in failures:
-        if not isinstance(result.step.act, Hook | LocalHook) or result.answer is ProbeAnswer.UNKNOWN:
-            continue
-        flag = result.step.act.answer_flag
-        if not result.step.rerunnable and not _has_reported_failure(result.outcome):
-            is_in_doubt = True
-    if is_in_doubt:
-        return HaltedError(with_advice(text, f"check what it did, and resume with {flag} once its work is done"))
-    if flag:
-        return HaltedError(
-            with_advice(text, f"`resume` runs it again, and with {flag} skips it as done"), suggest_resume(run)
-        )
-    return None
-
-
-def _has_reported_failure(outcome: ActionOutcome | None) -> bool:
-    if outcome is None or outcome.result is not ActionResult.FAILED:
-        return False
-    return not was_killed(outcome.exit_code or 0)
+    return _halted_error(phase, text, run, unreachable, slow)
 
 
 def barrier_error(phase: PhaseName, verdict: ProbeVerdict, run: str) -> OrchestratorError:

@@ -6,10 +6,13 @@ A failure on a host is a value, not an exception.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, ProbeAnswer, ProbeVerdict
 from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.restored_state import VerifiedHash
+from orchestrator.core.runs.markers import TIMED_OUT
+from orchestrator.core.text import format_duration
 from orchestrator.errors import NextStep
 
 
@@ -55,6 +58,8 @@ class StepResult:
     def from_failed_action(cls, step: Step, outcome: ActionOutcome) -> StepResult:
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
         reason = f"{outcome.result}{code}: {outcome.last_line}"
+        if outcome.exit_code == TIMED_OUT:
+            reason = _describe_timeout(step, outcome)
         if outcome.result is ActionResult.LOST:
             return cls(step, False, ProbeAnswer.UNKNOWN, reason, outcome, unreachable=(step.host,))
         return cls(step, False, ProbeAnswer.NO, reason, outcome)
@@ -74,6 +79,12 @@ class StepResult:
 
     def __str__(self) -> str:
         return f"{self.step.host}: {self.step.title}: {self.reason}"
+
+
+def _describe_timeout(step: Step, outcome: ActionOutcome) -> str:
+    if isinstance(step.act, Hook | LocalHook):  # its output is shown separately
+        return f"it timed out after {format_duration(step.act.timeout_s)} (`timeout_s`), and was killed"
+    return f"it timed out: {outcome.last_line}" if outcome.log.strip() else "it timed out"
 
 
 @dataclass(frozen=True, slots=True)

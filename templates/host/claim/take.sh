@@ -2,16 +2,23 @@
 # values: laptop [undone]
 #   laptop   the name of the operator's machine, which others see in the lock file
 #   undone   the id of the run that this run undoes; its lock is taken over, and it is kept from continuing
+#   RUN/claim.before, RUN/undone.before   what this run has replaced, which withdraw.sh puts back
 {% include "host/lib/run/forget.sh" %}
 {% include "host/lib/run/holder.sh" %}
 claim=$STATE/claim mine=$STATE/$RUN/claim
 exit_as_taken() { describe_holder "$claim" >&2; exit 11; }
+
+keep_copy() { # FILE: copies it to RUN/NAME.before.
+    copy=$STATE/$RUN/${1##*/}.before
+    cp "$1" "$copy.part" && sync "$copy.part" && mv "$copy.part" "$copy"
+}
 
 # fence_undone_run: raises the undone run's attempt number, so that its laptop can change nothing, and marks it as
 # undone.
 fence_undone_run() {
     other=$STATE/$undone
     newest=$(cat "$other/attempt" 2>/dev/null)
+    if [ -e "$other/undone" ] && ! grep -qxF "$RUN" "$other/undone"; then keep_copy "$other/undone" || exit 1; fi
     # An attempt is NUMBER-NONCE; this writes the next number.
     echo "$((${newest%%-*} + 1))-undone" >"$other/attempt.part" || exit 1
     echo "$RUN" >"$other/undone.part" || exit 1
@@ -27,6 +34,7 @@ replace_claim=no
 if [ -e "$claim" ]; then # Test this only once: another laptop could create the lock between two tests.
     grep -q -e "\"run\":\"$RUN\"" -e "\"run\":\"${undone:-$RUN}\"" "$claim" || exit_as_taken
     replace_claim=yes # It belongs to a previous attempt, or to the undone run.
+    grep -q "\"run\":\"$RUN\"" "$claim" || keep_copy "$claim" || exit 1
 fi
 if [ -n "$undone" ] && [ -d "$STATE/$undone" ]; then
     fence_undone_run

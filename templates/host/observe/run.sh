@@ -5,7 +5,19 @@
 {% include "host.sh" %}
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/facts/run_facts.sh" %}
+[ -d "$state" ] || exit 0
 run_facts "$state"
+if [ -z "$run" ]; then # when each run has locked the host, by this host's clock
+    begin_fact locked_at
+    for started in "$state"/*/steps/claim.take/*/started; do
+        [ -e "$started" ] || continue
+        read -r _ _ _ seconds <"$started"
+        folder=${started%/steps/*}
+        echo "${folder##*/} $seconds"
+    done
+    end_fact
+fi
+fact now date +%s
 if [ -z "$run" ] && [ -e "$state/claim" ]; then
     run=$(cat "$state/claim")
     run=${run#*\"run\":\"} # the lock's JSON from the run's id on
@@ -19,4 +31,3 @@ if [ -e "$state/$run/plan.json" ]; then sha256sum <"$state/$run/plan.json" | fac
 ( # when each step started and finished, by this host's clock
     cd "$state/$run/steps" 2>/dev/null && stat -c '%Y %n' */*/started */*/exit 2>/dev/null
 ) | fact times
-date +%s | fact now

@@ -19,6 +19,7 @@
 {% include "host/lib/facts/side_by_side.sh" %}
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/facts/parent_disk.sh" %}
+{% include "host/lib/facts/directory_id.sh" %}
 {% include "host/lib/data/nearby_databases.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
@@ -51,6 +52,7 @@ disk_facts() {
     begin_fact mounts_within && cut -d ' ' -f 5 /proc/self/mountinfo | grep -F "$member"
     begin_fact data_kib && du -sk --apparent-size "$data"
     begin_fact data_placed && stat -c '%Z' "$member" 2>/dev/null
+    begin_fact directory_id && directory_id "$member"
     begin_fact data_written && stat -c '%Y' "$member/snap/db" 2>/dev/null
     end_fact
     if is_unstarted_restore "$member"; then fact unstarted_restore echo yes; fi

@@ -177,4 +177,4 @@ def test_run_is_marked_as_undone_before_its_attempt_changes(host: FakeHost) -> N
     (undo.folder / "plan.json").write_text("{}")
     host.program("mv", f'exec {shutil.which("mv")} "$@"')
     assert undo.act("claim/take.sh", laptop="ana@laptop", undone=RUN).returncode == 0
-    assert [call.rpartition("/")[2] for call in host.calls[:2]] == ["undone", "attempt"]
+    assert [call.rpartition("/")[2] for call in host.calls[:3]] == ["claim.before", "undone", "attempt"]

@@ -35,6 +35,7 @@ from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import Restart, Volumes
+from orchestrator.core.model.baseline import DirectoryId
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.verification.api_check import ApiCheckResult
@@ -48,9 +49,9 @@ from tests.sim.commands.objects import WAL_SEGMENT, ObjectStore, list_remains
 from tests.sim.commands.shop import AWAY, HOME, Shop
 from tests.sim.faults import LaptopLink
 from tests.sim.history import MemberHistory, from_file, to_file
-from tests.sim.host import DB
+from tests.sim.host import DB, MEMBER
 from tests.sim.host_scripts import ACTIONS
-from tests.sim.probes import PROBES
+from tests.sim.probes import PROBES, http_response, list_changes
 from tests.sim.remote import SimRemote
 from tests.support import builders
 from tests.support.facts_text import facts_text
@@ -242,8 +243,23 @@ class Site:
         for name, script in scripts.items():
             self.patch.setitem(PROBES, name, _printing(script))
             self.patch.setitem(ACTIONS, name, _printing(script))
+        self.patch.setitem(PROBES, "observe/recheck.sh", _printing(self._report_current_data))
         self.patch.setitem(ACTIONS, "stage/restore.sh", self._restore_file)
         self.patch.setattr("tests.sim.host.from_file", self._open_in_pod)
+
+    def _report_current_data(self, host, call):
+        distro = _distro(self.world, self.facts, self.etcd_settings, self.kubelets)
+        view = distro.read_host(self.world.inventory.host(host.name), {}, 0)
+        facts = {"changes": list_changes(host, call["state"]), "encryption_rules": _rules_text(view.member.trust)}
+        if directory := view.volume.directory:
+            facts["directory_id"] = f"{directory.inode} {directory.path}"
+        if live := view.member.live:
+            members = [{"id": 1, "name": name, "peerURLs": urls} for name, urls in live.members.items()]
+            facts["peer_version"] = http_response({"etcdserver": live.version, "etcdcluster": "3.5.0"})
+            facts["peer_members"] = http_response(members, f"X-Etcd-Cluster-Id: {live.cluster_id}\r\n")
+            facts["client_health"] = http_response({"health": str(live.has_quorum).lower()})
+            facts["client_revision"] = f"revision {live.revision}"
+        return facts_text(facts)
 
     def _open_in_pod(self, file):
         """Kublr's pod restores a real snapshot, and otherwise reads the simulator's JSON."""
@@ -335,10 +351,24 @@ def _distro(world, changed_facts, etcd_settings, kubelets):
             if master.etcd:
                 live = replace(view.member.live, revision=master.etcd.revision, has_quorum=world.has_quorum(master))
             view = with_data_entries(view, master)
+            if master.disk.is_file(DB):
+                view = builders.altered(view, directory=DirectoryId(path=MEMBER, inode=str(master.disk.inode(DB))))
             view = builders.altered(view, config=replace(view.member.config, **etcd_settings), **changed_facts)
             return builders.altered(view, markers=reported.markers, live=live, tools=tools, owner="0:0 700 ?")
 
     return Distro(KUBLR.etcd, KUBLR.control, KUBLR.new_master_instructions, KUBLR.default_units)
+
+
+def _rules_text(trust):
+    lines = []
+    for rule in trust.encryption or ():
+        lines += ["resources", *(f"resource {name}" for name in rule.resources), "providers"]
+        for key, fingerprints in rule.keys.items():
+            provider, _, name = key.partition(" ")
+            lines.append(f"provider {provider}")
+            for fingerprint in fingerprints:
+                lines += [f"name {name}", f"secret {fingerprint}"]
+    return "\n".join(lines)
 
 
 def _copy_database(host, call):

@@ -45,10 +45,14 @@ def test_hook_does_not_run_on_outdated_responses(cluster):
     assert run_hook(cluster, query_s=FENCE_QUERY_S) == (ActionResult.LOST, 0)
 
 
-@pytest.mark.parametrize("exit_code", [None, 137])
-def test_killed_hook_gets_no_end_marker(cluster, exit_code):
-    assert run_hook(cluster, ActionOutcome(ActionResult.FAILED, exit_code)) == (ActionResult.DIED, 1)
+def test_hook_that_may_still_run_gets_no_end_marker(cluster):
+    assert run_hook(cluster, ActionOutcome(ActionResult.FAILED)) == (ActionResult.DIED, 1)
     assert not cluster.starts(HOOK)
+
+
+def test_killed_hook_gets_an_end_marker_so_that_no_laptop_waits_for_it(cluster):
+    run_hook(cluster, ActionOutcome(ActionResult.DIED, 124))
+    assert cluster.starts(HOOK).keys() == set(MASTERS)
 
 
 def test_failed_hook_fails_the_step_and_is_recorded_as_failed(cluster):

@@ -53,6 +53,7 @@ def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[st
     changes = {
         "kind": PlanKind.ROLLBACK,
         "undoes": plain.undoes,
+        "baseline": plain.baseline,  # from before the old data was read, which may have taken minutes
         "phases": phases,
         "files": scripts_used_by(phases, scripts),
         "findings": findings,

@@ -6,7 +6,7 @@ This includes the old etcd data that the run has kept for a rollback.
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import count, takewhile
 
 from orchestrator.core import timeouts
 from orchestrator.core.checks.v2_store import check_v2_is_kept
@@ -83,7 +83,8 @@ def plan_finish(target: UndoTarget) -> tuple[Phase, ...]:
 def check_same_cluster(target: UndoTarget, runs: Sequence[PastRun]) -> Iterator[Finding]:
     """Raise RefusedError if etcd has started empty since the run. What that has set aside may be the last copy."""
     run = target.plan.run
-    since = [target.plan, *(past.plan for past in runs if past.plan.run > run and past.plan.kind.replaces_data)]
+    later = takewhile(lambda past: past.plan.run != run, runs)
+    since = [target.plan, *(past.plan for past in later if past.plan.kind.replaces_data)]
     known = [
         plan for plan in (*since, *(past.plan for past in runs)) if plan.snapshot and plan.snapshot.kube_system_uid
     ]

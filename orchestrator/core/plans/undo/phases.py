@@ -22,7 +22,8 @@ from orchestrator.core.plans.resolve import remove_names_step
 from orchestrator.core.plans.services import release_order, start_member_steps
 from orchestrator.core.plans.steps import probe_all, probe_one, run_lock_query, script_step
 from orchestrator.core.plans.undo.target import UndoTarget
-from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step
+from orchestrator.core.plans.volumes import HookContext, hook_note, hook_steps, pause_step, with_current_limits
+from orchestrator.core.runs.hooks import are_volumes_in_doubt, may_have_changed_volumes
 from orchestrator.core.runs.late import late_marker
 from orchestrator.errors import RefusedError
 
@@ -71,21 +72,25 @@ def undo_claim_phase(target: UndoTarget, masters: Sequence[RunHost], *, takes_ov
 def undo_volumes_phase(target: UndoTarget, kind: PlanKind, held: Probe | None = None) -> tuple[Phase, ...]:
     """Return the phase in which a hook or the operator reverts the persistent volumes.
 
-    Return nothing if the target run has not changed the volumes. ``kind`` is `abort` or `rollback`. ``held`` is a check
+    Return nothing if the target run has not reached its volumes. ``kind`` is `abort` or `rollback`. ``held`` is a check
     that the hold is still in place.
     """
     policy = target.plan.inventory.policies.volumes
     hooked = [master for master in target.masters if target.has_step_started(StepName.VOLUMES_HOOK, master.name)]
     title = "revert the persistent volumes to their state before the run"
     snapshot = target.plan.original_snapshot
-    hook = policy if hooked and isinstance(policy, VolumesHook) else None
+    hook = None
+    if hooked and isinstance(policy, VolumesHook):
+        hook = with_current_limits(policy, target.inventory.policies.volumes)
     if hook and hook.undo and snapshot:
         context = HookContext(kind, target.run, target.inventory.cluster, snapshot, target.plan.run)
         steps = hook_steps(StepName.VOLUMES_UNDO, hook.undo, hook, hooked, target.masters, context)
         return (undo_phase(PhaseName.VOLUMES, title, steps, requires=held, note=hook_note(steps)),)
-    if not hooked and not target.volumes_confirmed:
+    if not may_have_changed_volumes(target.plan, target.records):
         return ()
     question = "That run restored the persistent volumes. Revert them to their state before the run. Done?"
+    if are_volumes_in_doubt(target.plan, target.records):
+        question = "The persistent volumes may be half restored. Revert any that were changed. Done?"
     pause = pause_step(
         target.masters[0].name, "wait until the persistent volumes are in their state before the run", question
     )

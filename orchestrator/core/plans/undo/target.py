@@ -26,8 +26,9 @@ from orchestrator.core.plans.summary import CLEAN_UP_S, UPLINK_BYTES_PER_S, esti
 from orchestrator.core.plans.undo.wal_period import WalPeriod, describe_deleted_wal
 from orchestrator.core.plans.workers import with_rollback_restart
 from orchestrator.core.runs.down import DownComponents
+from orchestrator.core.runs.hooks import may_have_changed_volumes
 from orchestrator.core.runs.late import late_masters
-from orchestrator.core.runs.markers import all_records, has_phase_started
+from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import agree, join_names, pluralize
 from orchestrator.core.timeouts import RESTART_S
@@ -158,12 +159,6 @@ class UndoTarget:
     def order(self) -> Order:
         """The order in which the masters start."""
         return start_order(self.masters)
-
-    @property
-    def volumes_confirmed(self) -> bool:
-        """Whether the operator has confirmed, during the target run, that the persistent volumes were restored."""
-        records = all_records(self.records)
-        return any(record.step == StepName.VOLUMES_PAUSE and record.state is ActionState.ENDED for record in records)
 
     @property
     def rollback_has_no_quorum(self) -> bool:
@@ -327,9 +322,8 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
         if target.plan.is_undo:
             return (f"the data that run {run} has set aside", *others)
         return (f"the data from before run {run}: that run can then no longer be rolled back", *others)
-    may_have_stopped_pods = target.plan.estimate.pods_s and target.has_phase_started(PhaseName.DOWN)
-    if kind is PlanKind.ABORT and may_have_stopped_pods and not target.plan.had_quorum:
-        return (f"the newer pods that run {run} has terminated: kubelet cannot start them without an API server",)
+    if kind is PlanKind.ABORT:
+        return tuple(_describe_abort_loss(target))
     loss = describe_rollback_loss(target) if kind is PlanKind.ROLLBACK else None
     if loss is None:
         return ()
@@ -343,6 +337,15 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
         )
     # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
     return (*texts, *left_out_warnings(target.inventory, "aided"))
+
+
+def _describe_abort_loss(target: UndoTarget) -> Iterator[str]:
+    run = target.plan.run
+    if may_have_changed_volumes(target.plan, target.records):
+        yield f"any data that was overwritten in the persistent volumes during run {run}, unless it is reverted now"
+    may_have_stopped_pods = target.plan.estimate.pods_s and target.has_phase_started(PhaseName.DOWN)
+    if may_have_stopped_pods and not target.plan.had_quorum:
+        yield f"the newer pods that run {run} has terminated: kubelet cannot start them without an API server"
 
 
 def _describe_effect_on_pods(target: UndoTarget, newest: int) -> str:

@@ -39,7 +39,8 @@ def run_rows(history: RunHistory, now_s: float) -> Iterator[tuple[str, ...]]:
         for run in history.runs
     ]
     yield HEADINGS
-    yield from sorted(rows, reverse=True)
+    places = {run: place for place, run in enumerate(history.by_time)}
+    yield from sorted(rows, key=lambda row: places.get(row[0], 0))
 
 
 def _outcome_cell(run: PastRun) -> str:
@@ -70,6 +71,8 @@ def kept_data_lines(run: PastRun, render: Render) -> tuple[tuple[str, str], ...]
 
 def describe_outcome(run: PastRun) -> str:
     """Say in a few words how a run ended."""
+    if run.undone_by == run.plan.run:
+        return "withdrawn: its plan was stale"
     if run.undone_by:
         return f"undone by {run.undone_by}"
     if run.stopped_in:

@@ -7,6 +7,7 @@ from typing import Any, Literal
 from pydantic import Field
 
 from orchestrator.core.hosts.host_facts import RunLock
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_name, step_phase
@@ -16,11 +17,21 @@ from orchestrator.core.report.output import Suggesting
 from orchestrator.core.report.plan.overview import describe_phase
 from orchestrator.core.report.plan.parking import parked_entries
 from orchestrator.core.report.runs.workers import describe_restarts
+from orchestrator.core.runs.choices import restore_overrides
 from orchestrator.core.runs.down import DownComponents
+from orchestrator.core.runs.hooks import (
+    RunningHook,
+    are_volumes_in_doubt,
+    may_have_changed_volumes,
+    suggest_hooks_then_resume,
+    unfinished_hooks,
+    unrepeatable_hooks,
+)
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost
 from orchestrator.core.runs.open_restore import describe_run_snapshot
 from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.result import StillParked
 from orchestrator.core.runs.status import PhaseState, ProgressState, is_released, phase_states
 from orchestrator.core.runs.timeline import Outage
@@ -69,6 +80,9 @@ def summarize_status(
     ``undone_by`` is the run that has undone this one. ``down`` lists the components that are still stopped, by host.
     """
     down = down or {}
+    if undone_by == plan.run:
+        choice = OperatorChoice(suggest_command("check"), "shows the state of the cluster")
+        return StatusSummary("WITHDRAWN: its plan had become stale, and it changed nothing", (choice,), is_open=False)
     if undone_by:
         choice = OperatorChoice(suggest_command("status", undone_by), "shows the run that has undone this one")
         return StatusSummary(f"UNDONE by run {undone_by}", (choice,), is_open=False)
@@ -86,6 +100,8 @@ def summarize_status(
     where = f" on {holder.laptop}" if holder else ""
     parts = [f"{verb} {describe_phase(plan, phase)}{where}{_describe_no_return(plan, phase.name)}"]
     parts += [_describe_services(plan, records, phase.name, outage, now_s), _describe_old_data(plan, phase.name)]
+    if are_volumes_in_doubt(plan, records):
+        parts.append("the persistent volumes may be half restored")
     sentence = "; ".join(part for part in parts if part)
     if holder:
         return StatusSummary(
@@ -103,6 +119,37 @@ def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummar
         choices = (*choices[1:], OperatorChoice(choices[0].step, "continues, if you have removed the cause"))
     sentence = "; ".join((summary.sentence, *group_reasons(exits)))
     return replace(summary, sentence=printable(sentence), choices=choices)
+
+
+def with_running_hook(summary: StatusSummary, plan: Plan, hook: RunningHook) -> StatusSummary:
+    """Replace the commands that would be refused beside a hook."""
+    again = suggest_command("status", plan.run)
+    sentence = f"{summary.sentence}; {hook.description}"
+    if hook.process:
+        choice = OperatorChoice(again, "shows how to continue, once the hook has ended")
+        return replace(summary, sentence=sentence, choices=(choice,))
+    fallback = summary.choices[-1]
+    overrides = sorted(restore_overrides(plan)) if fallback.step.command == "restore" else []
+    overriding = fallback.step.with_options(override=[*overrides, Check.HOOK_RUNNING])
+    choices = (
+        OperatorChoice(again, "on that laptop, shows whether the hook still runs"),
+        OperatorChoice(suggest_resume(plan.run, volumes_done=True), "if the hook has ended, and its work is complete"),
+        OperatorChoice(overriding, f"if the hook has ended: {fallback.meaning}"),
+    )
+    return replace(summary, sentence=sentence, choices=choices)
+
+
+def with_unknown_hooks(summary: StatusSummary, plan: Plan, records: RecordsByHost, directory: str) -> StatusSummary:
+    """Replace a plain `resume` that would stop at a hook. ``directory`` is the run's on this laptop."""
+    if not unrepeatable_hooks(plan, records):
+        return summary
+    repeat = suggest_hooks_then_resume(plan, unfinished_hooks(plan, records), directory)
+    choices = (
+        OperatorChoice(repeat, "the hook's result is unknown: if it is safe to repeat, this runs it and continues"),
+        OperatorChoice(suggest_resume(plan.run, volumes_done=True), "continues, once you have completed its work"),
+        summary.choices[-1],
+    )
+    return replace(summary, choices=choices)
 
 
 def _describe_no_return(plan: Plan, name: PhaseName) -> str:
@@ -174,6 +221,8 @@ def _choices(plan: Plan, records: RecordsByHost, name: PhaseName) -> tuple[Opera
     )
     if plan.kind is PlanKind.PUT_BACK:
         abort_meaning = "restores the replaced files, and unlocks the masters"
+    elif may_have_changed_volumes(plan, records):
+        abort_meaning = "starts the masters on the data from before this run, once the volumes are reverted too"
     elif is_stopped:
         abort_meaning = "starts the masters on the data from before this run; nothing is lost"
     else:

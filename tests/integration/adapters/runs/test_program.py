@@ -49,9 +49,9 @@ async def test_missing_executable_is_reported(log: Path) -> None:
     assert "cannot start /absent: No such file or directory" in outcome.detail
 
 
-async def test_program_killed_by_signal_has_no_exit_code(log: Path) -> None:
+async def test_program_killed_by_signal_has_a_shells_exit_code(log: Path) -> None:
     outcome = await run_shell("echo began; kill -9 $$", log)
-    assert (outcome.result, outcome.exit_code, outcome.log) == (ActionResult.DIED, None, "began\n")
+    assert (outcome.result, outcome.exit_code, outcome.log) == (ActionResult.DIED, 137, "began\n")
     assert "signal 9" in outcome.detail
 
 
@@ -59,7 +59,7 @@ async def test_timeout_kills_program_and_its_children(log: Path, tmp_path: Path)
     outcome = await run_shell(
         f"(sleep 30; echo late >{tmp_path}/late) & echo $! >{tmp_path}/pid; sleep 30", log, timeout_s=1
     )
-    assert (outcome.result, outcome.exit_code) == (ActionResult.DIED, None)
+    assert (outcome.result, outcome.exit_code) == (ActionResult.DIED, 124)
     assert "timed out after 1s" in outcome.detail
     assert exits_soon((tmp_path / "pid").read_text())
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from harness.next_steps import render_after
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, PLAN_PATH_ENV, Hook, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState, ProbeAnswer
@@ -14,6 +15,7 @@ from orchestrator.core.plans.leave_out import leave_out
 from orchestrator.core.plans.undo import abort, rollback
 from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
 from orchestrator.core.plans.volumes import VOLUMES_DONE_OPTION
+from orchestrator.core.runs.hooks import hook_error
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.progress import (
     PriorResult,
@@ -21,13 +23,12 @@ from orchestrator.core.runs.progress import (
     is_confirmed,
     records_for_step,
     rerun_refusal,
-    step_failure_error,
 )
 from orchestrator.core.runs.result import StepResult
 from orchestrator.core.runs.status import ProgressState, missing_markers, phase_states
 from orchestrator.distros import KUBLR
-from orchestrator.errors import NextStep, suggest_command
 from orchestrator.frozen import canonical_json
+from tests.support import builders
 from tests.support.builders import DATA, LAPTOP, RUN, inventory, masters, plan, snapshot_facts
 
 MASTERS = ("master-1", "master-2", "master-3")
@@ -293,36 +294,47 @@ def test_hook_end_marker_on_one_master_is_sufficient() -> None:
 
 # --- Advice after a failure -------------------------------------------------------------------------------
 
-RETRY_ADVICE = (
-    f"; `resume` runs it again, and with {VOLUMES_DONE_OPTION} skips it as done",
-    suggest_command("resume", "r1"),
-)
-INSPECT_ADVICE = (f"; check what it did, and resume with {VOLUMES_DONE_OPTION} once its work is done", None)
+RESUME = f"orchestrator resume -i prod.yml {builders.plan().run}"
+
+
+def advice_after(*failures):
+    error = hook_error(builders.plan(), failures, "/runs/r1")
+    assert error.exit_code == 10
+    return error.message, render_after("restore -i prod.yml a.db")(error.next_step)
+
+
+@pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
+def test_hook_that_has_reported_its_failure_is_repeated_by_resume(step: Step) -> None:
+    message, command = advice_after(StepResult.from_failed_action(step, ActionOutcome(ActionResult.FAILED, 3)))
+    assert message.endswith(f"`resume` runs it again, and with {VOLUMES_DONE_OPTION} skips it as done")
+    assert command == RESUME
 
 
 @pytest.mark.parametrize("step", [HOOK_STEP, LOCAL_STEP])
 @pytest.mark.parametrize(
-    ("outcome", "advice"),
-    [
-        (ActionOutcome(ActionResult.FAILED, 3), RETRY_ADVICE),
-        (ActionOutcome(ActionResult.FAILED, 124), INSPECT_ADVICE),
-        (ActionOutcome(ActionResult.DIED), INSPECT_ADVICE),
-        (ActionOutcome(ActionResult.LOST), ("", suggest_command("resume", "r1"))),  # the hook may still be running
-    ],
+    "outcome", [ActionOutcome(ActionResult.FAILED, 124, "copying"), ActionOutcome(ActionResult.DIED)]
 )
-def test_advice_after_hook_failure(step: Step, outcome: ActionOutcome, advice: tuple[str, NextStep | None]) -> None:
-    error = step_failure_error(PhaseName.VOLUMES, [StepResult.from_failed_action(step, outcome)], "r1")
-    suffix, command = advice
-    assert (error.exit_code, error.next_step) == (10, command)
-    assert error.message.endswith(suffix)
+def test_hook_with_an_unknown_result_is_printed_with_its_variables(step: Step, outcome: ActionOutcome) -> None:
+    message, command = advice_after(StepResult.from_failed_action(step, outcome))
+    assert ("timed out after" in message) is (outcome.exit_code == 124)
+    assert "exit 124" not in message
+    hook, _, resume = command.rpartition(" && ")
+    for word in ("ORCHESTRATOR_RUN=", "ORCHESTRATOR_FACTS=/", "/opt/put-back"):
+        assert word in hook
+    assert resume == f"{RESUME} {VOLUMES_DONE_OPTION}"
+
+    rerunnable = step.model_copy(update={"rerunnable": True})
+    assert advice_after(StepResult.from_failed_action(rerunnable, outcome))[1] == RESUME
 
 
-def test_advice_when_hook_outcome_is_unknown() -> None:
+def test_hook_that_has_only_failed_is_repeated_before_all_are_confirmed() -> None:
     refused = StepResult(HOOK_STEP, False, ProbeAnswer.NO, rerun_refusal(HOOK_STEP, PriorResult.DIED))
-    failed = StepResult.from_failed_action(HOOK_STEP, ActionOutcome(ActionResult.FAILED, 3))
-    error = step_failure_error(PhaseName.VOLUMES, [failed, refused], "r1")
-    assert error.message.endswith("\n  " + INSPECT_ADVICE[0].removeprefix("; "))
-    assert error.next_step is None
-    rerunnable = HOOK_STEP.model_copy(update={"rerunnable": True})
-    died = StepResult.from_failed_action(rerunnable, ActionOutcome(ActionResult.DIED))
-    assert step_failure_error(PhaseName.VOLUMES, [died], "r1").message.endswith(RETRY_ADVICE[0])
+    other = HOOK_STEP.model_copy(update={"host": "master-2"})
+    failed = StepResult.from_failed_action(other, ActionOutcome(ActionResult.FAILED, 3))
+    assert advice_after(failed, refused)[1].count("/opt/put-back") == 2
+
+
+def test_hook_on_an_unreachable_master_is_never_offered_again() -> None:
+    lost = StepResult.from_failed_action(HOOK_STEP, ActionOutcome(ActionResult.LOST))
+    died = StepResult.from_failed_action(HOOK_STEP, ActionOutcome(ActionResult.DIED))
+    assert hook_error(builders.plan(), [lost, died], "/runs/r1") is None

@@ -98,7 +98,7 @@ def test_incomplete_run_shows_where_it_stopped() -> None:
 
 
 def test_rows_and_json() -> None:
-    history = RunHistory(past_runs((observed_run("r1"),)), {"r0": "it is damaged"})
+    history = RunHistory(past_runs((observed_run("r1"),)), {"r0": "it is damaged"}, ("r1", "r0"))
     now_s = to_unix_time(builders.MADE_AT_UTC) + 120
     assert list(run_rows(history, now_s))[1] == ("r1", "restore", "2m ago", "complete")
     assert list(run_rows(history, now_s))[2] == ("r0", "?", "?", "unreadable")

@@ -1,0 +1,69 @@
+"""Tell whether a hook that another invocation has started on this laptop is still running.
+
+A hook outlives the command that started it. So a shell waits for it, and leaves two files beside its log:
+
+    NAME.pid    the id of its process group, and its own
+    NAME.exit   its exit status
+
+    exit status          group      the hook
+    of its own accord    any        has finished; what is left of the group is a daemon
+    none, or a signal    exists     may still write, itself or through a child
+    none, or a signal    is gone    has ended
+"""
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+from orchestrator.adapters.user_file import read_file
+from orchestrator.core.runs.hooks import HookProcess
+from orchestrator.core.runs.markers import was_killed
+from orchestrator.core.text import to_int
+
+# A full disk must not keep the hook from running, so a failed write is ignored.
+_SUPERVISOR = """\
+sh -c 'echo "$PPID $$" >"$0.pid"; exec "$@"' "$0" "$@"
+status=$?
+echo "$status" >"$0.exit"
+exit "$status"
+"""
+
+
+def supervised(argv: Sequence[str], name: Path) -> tuple[str, ...]:
+    """Return the command that runs the hook, and records it under ``name``. It must lead a process group."""
+    return ("/bin/sh", "-c", _SUPERVISOR, str(name), *argv)
+
+
+def recorded_hooks(directory: Path) -> list[Path]:
+    """Return the names under which hooks were recorded in a run's directory."""
+    return sorted(path.with_suffix("") for path in directory.glob("*.pid") if len(_read_numbers(path)) == 2)
+
+
+def find_hook_process(name: Path) -> HookProcess | None:
+    """Return the hook's process if it may still write."""
+    ids = _read_numbers(Path(f"{name}.pid"))
+    statuses = _read_numbers(Path(f"{name}.exit"))
+    if len(ids) != 2 or (statuses and not was_killed(statuses[0])):
+        return None
+    group, pid = ids
+    if not group_exists(group):
+        return None
+    return HookProcess(group, None if statuses else pid)
+
+
+def group_exists(group: int) -> bool:
+    try:
+        os.killpg(group, 0)
+    except ProcessLookupError:
+        return False
+    except PermissionError:  # its processes belong to another user, as under sudo
+        return True
+    return True
+
+
+def _read_numbers(path: Path) -> list[int]:
+    try:
+        words = read_file(path).decode(errors="replace").split()
+    except OSError:
+        return []
+    return [to_int(word) for word in words]

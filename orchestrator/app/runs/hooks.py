@@ -1,0 +1,84 @@
+"""Run a hook on the laptop, and keep other commands from acting beside it. `core.runs.hooks` has the rules."""
+
+import os
+from dataclasses import replace
+from pathlib import Path
+
+from orchestrator.adapters.runs.hook_process import find_hook_process, recorded_hooks, supervised
+from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.app.runs.history import RunState
+from orchestrator.app.session.cluster import Cluster
+from orchestrator.app.session.ids import local_run_directory
+from orchestrator.app.session.refusals import describe_blockers
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import block
+from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.outcome import ActionOutcome
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.hooks import RunningHook, local_hook_step, local_variables, unended_attempt
+from orchestrator.engine.hooks import RunLocalHook
+from orchestrator.errors import RefusedError, suggest_command
+from orchestrator.ports import Clock
+
+
+def local_hook_runner(plan: Plan, directory: Path, attempt: str, clock: Clock) -> RunLocalHook:
+    """``directory`` is the run's on the laptop. It gets each hook's output, under the names of step and attempt."""
+
+    async def run(hook: LocalHook, step: str) -> ActionOutcome:
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
+        env = inherited | local_variables(plan, hook, str(directory))
+        name = directory / f"{step}-{attempt}"
+        outcome = await run_local_command(supervised(hook.argv, name), env, hook.timeout_s, Path(f"{name}.log"), clock)
+        if process := find_hook_process(name):
+            return replace(outcome, exit_code=None, log="", detail=RunningHook(hook.argv, process).description)
+        return outcome
+
+    return run
+
+
+def find_local_hook(plan: Plan) -> RunningHook | None:
+    """Return the run's hook if it is still running on this laptop."""
+    step = local_hook_step(plan)
+    if step is None:
+        return None
+    assert isinstance(step.act, LocalHook)
+    for name in recorded_hooks(local_run_directory(plan.inventory.cluster, plan.run)):
+        if process := find_hook_process(name):
+            return RunningHook(step.act.argv, process)
+    return None
+
+
+def find_running_hook(plan: Plan, state: RunState) -> RunningHook | None:
+    """Return the run's hook if it is running on this laptop, or may be running on another."""
+    if hook := find_local_hook(plan):
+        return hook
+    step = local_hook_step(plan)
+    attempt = unended_attempt(step, state.records) if step else None
+    if step is None or attempt is None:
+        return None
+    recorded = recorded_hooks(local_run_directory(plan.inventory.cluster, plan.run))
+    if any(name.name.startswith(f"{step.name}-{attempt}-") for name in recorded):
+        return None
+    assert isinstance(step.act, LocalHook)
+    # A lock names the laptop that took it, which need not be the one that resumed the run.
+    laptops = [lock.laptop for lock in state.run_locks.values() if lock.attempt.startswith(f"{attempt}-")]
+    return RunningHook(step.act.argv, None, next(iter(laptops), ""))
+
+
+def refuse_running_hook(
+    cluster: Cluster, plan: Plan, state: RunState, overrides: frozenset[str], *, is_confirmed: bool = False
+) -> None:
+    """Raise RefusedError if the run's hook may still write. ``is_confirmed``: the operator says that it is done."""
+    hook = find_running_hook(plan, state)
+    if hook is None:
+        return
+    if Check.HOOK_RUNNING in overrides or (is_confirmed and hook.process is None):
+        cluster.reporter.note(f"warning: {hook.description}; going on at your word")
+        return
+    if hook.process:
+        remedy = "wait until it ends, because killing it could leave half a volume; if it hangs for good"
+    else:
+        remedy = "run this command there; if that laptop is off, or the hook has ended"
+    remedy += f": --override {Check.HOOK_RUNNING}"
+    finding = block(Check.HOOK_RUNNING, "", hook.description, remedy, can_override=True)
+    raise RefusedError(describe_blockers([finding]), suggest_command("status", plan.run))

@@ -1,0 +1,28 @@
+"""Load what a run needs at its end before it changes anything.
+
+An upgrade may replace the package during the run, or the laptop may run out of file descriptors. The run must still end
+with its result: a script would take a failed import for a failed restore, and roll it back.
+"""
+
+import os
+from contextlib import suppress
+from importlib import import_module
+
+from orchestrator.adapters.build import build_id
+from orchestrator.app.runs.notify import NOTIFY_ENV_VAR
+
+_MODULES = (
+    "orchestrator.adapters.screen.result_tables",
+    "orchestrator.app.runs.applications",
+    "orchestrator.app.runs.outage",
+    "orchestrator.app.runs.reports",
+)
+
+
+def preload() -> None:
+    for name in _MODULES:
+        import_module(name)
+    build_id()
+    if os.environ.get(NOTIFY_ENV_VAR):
+        with suppress(ImportError):  # the notification reports the missing extra
+            import_module("apprise")

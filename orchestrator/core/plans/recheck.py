@@ -1,0 +1,81 @@
+"""What a plan needs for the check in `core.checks.stale_plan`, and how a run withdraws if that check fails."""
+
+from collections.abc import Iterator, Mapping
+
+from orchestrator.core import timeouts
+from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import client_values, peer_values
+from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.model.baseline import Baseline
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.plan import Phase, Plan, PlanKind, Query
+from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.plans.steps import query_script
+from orchestrator.core.scripts import scripts_used_by
+
+_RECHECKED_KINDS = (PlanKind.RESTORE, PlanKind.ROLLBACK, PlanKind.JOIN, PlanKind.PUT_BACK, PlanKind.FINISH)
+_AGENT_REQUESTS = frozenset(("restore.db", "command"))
+"""With one of these files, Kublr's pod replaces the `member` directory at each start."""
+
+
+def is_rechecked(plan: Plan) -> bool:
+    """Return False for an abort, which is the way out. The rollback of a `put-back` has that kind, but a baseline."""
+    return plan.kind in _RECHECKED_KINDS or plan.baseline is not None
+
+
+def with_recheck(plan: Plan, facts_by_host: Mapping[str, HostFacts], scripts: Mapping[str, str]) -> Plan:
+    """Return the plan with its baseline, and with the queries that read the same facts again."""
+    observed = [host for host in plan.inventory.hosts_to_stop if host.name in facts_by_host]
+    changes = {*facts_by_host[host.name].markers.changes for host in observed}
+    data = {}
+    for host in observed:
+        facts = facts_by_host[host.name]
+        if facts.volume.directory and _has_settled_data(plan, facts):
+            data[host.name] = facts.volume.directory
+    baseline = Baseline(changes=tuple(sorted(changes, key=lambda change: (change.run, change.step))), data=data)
+    queries = tuple(_recheck_query(host, facts_by_host[host.name]) for host in observed)
+    phases = tuple(_with_queries(phase, queries) for phase in plan.phases)
+    return plan.model_copy(update={"baseline": baseline, "phases": phases, "files": scripts_used_by(phases, scripts)})
+
+
+def _has_settled_data(plan: Plan, facts: HostFacts) -> bool:
+    """Return False where the directory may be replaced again and again, which would refuse every plan."""
+    is_joining = plan.kind is PlanKind.JOIN and not facts.member.has_quorum
+    return not is_joining and _AGENT_REQUESTS.isdisjoint(facts.volume.data_entries)
+
+
+def _recheck_query(host: Host, facts: HostFacts) -> Query:
+    values = {"state": host.paths.state, "encryption": facts.api.encryption}
+    if facts.volume.directory:
+        values["member"] = facts.volume.directory.path
+    if etcd := facts.member.config:
+        values |= peer_values(etcd) | client_values(etcd)
+    question = "nothing has made the plan dangerous since it was shown"
+    return Query(host=host.name, call=query_script("observe/recheck.sh", values, question))
+
+
+def _with_queries(phase: Phase, queries: tuple[Query, ...]) -> Phase:
+    return phase.model_copy(update={"queries": queries}) if phase.name is PhaseName.CLAIM else phase
+
+
+def recheck_queries(plan: Plan) -> tuple[Query, ...]:
+    """Return nothing for a plan before format 19."""
+    claim = plan.phase(PhaseName.CLAIM)
+    return claim.queries if claim else ()
+
+
+def can_withdraw(plan: Plan) -> bool:
+    """Before format 19, a run that took over another one's locks kept no copy of them, and cannot hand them back."""
+    return plan.baseline is not None or not plan.undoes
+
+
+def withdrawal_actions(plan: Plan, host: Host) -> Iterator[tuple[str, Script]]:
+    """Yield the names and scripts that remove what a run has prepared on a host, and then give up its lock."""
+    if any(step.host == host.name for step in plan.steps_named(StepName.RESOLVE_HOSTS)):
+        yield "attempt.unresolve", Script(file="release/hosts.sh", values={"hosts": host.paths.hosts})
+    for step in plan.steps_named(StepName.STAGE_RESTORE):
+        if step.host == host.name and isinstance(step.act, Script):
+            paths = tuple(str(step.act.values[name]) for name in ("staged", "staged_wal") if step.act.values[name])
+            values = {"undone": plan.run, "paths": paths}
+            yield "attempt.unstage", Script(file="release/unstage.sh", values=values, timeout_s=timeouts.HASH_S)
+    yield "attempt.withdraw", Script(file="claim/withdraw.sh", timeout_s=timeouts.HASH_S)
