@@ -10,12 +10,12 @@ from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
 from orchestrator.etcd.live import read_value
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, Decrypt, ObjectError, without_keys
 from orchestrator.kubernetes.outlines import CUSTOM, KINDS, OTHER_KINDS, Outline, read_outline
-from orchestrator.kubernetes.registry import parse_key
+from orchestrator.kubernetes.registry import NOT_SERVED, key_directory, parse_key
 
 _KINDS = KINDS | OTHER_KINDS
-# A custom resource is stored under GROUP/PLURAL.
-_DIRECTORIES = {kind: "/".join(reversed(resource.split(".", 1))) for resource, kind in _KINDS.items()}
-_DIRECTORIES |= {"Node": "minions", "Endpoints": "services/endpoints", "Service": "services/specs"}
+_RESOURCES = {kind: resource for resource, kind in _KINDS.items()}
+_DIRECTORIES = {kind: key_directory(resource) for resource, kind in _KINDS.items()}
+_UNINDEXED = NOT_SERVED | {"events"}
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
 Encrypt = Callable[[bytes, bytes, bytes], bytes]
@@ -30,6 +30,11 @@ class MissingKeyError(ObjectError):
 
 def _cannot_encrypt(_plaintext: bytes, _etcd_key: bytes, _old_value: bytes) -> bytes:
     raise MissingKeyError("the object is encrypted at rest")
+
+
+def kind_of(resource: str) -> str:
+    """Return the kind under which a store has a resource. One without an outline keeps its own name."""
+    return _KINDS.get(resource, resource)
 
 
 class OutlineStore:
@@ -67,9 +72,9 @@ class OutlineStore:
         for etcd_key, value in values.items():
             key = parse_key(self.prefix, etcd_key)
             if value is None:
-                changed._stored[_KINDS[key.resource]].pop(key.full_name, None)
+                changed._stored[kind_of(key.resource)].pop(key.full_name, None)
             else:
-                changed.put(_KINDS[key.resource], key.full_name, value)
+                changed.put(kind_of(key.resource), key.full_name, value)
         return changed
 
     def without_file(self, snapshot: OutlineStore) -> OutlineStore:
@@ -87,8 +92,11 @@ class OutlineStore:
         """Return the names of all objects, even of unreadable ones."""
         return self._stored[kind].keys()
 
+    def resources(self) -> list[str]:
+        return [_RESOURCES.get(kind, kind) for kind, objects in self._stored.items() if objects and kind != CUSTOM]
+
     def etcd_key(self, kind: str, name: str) -> bytes:
-        return self.prefix + f"{_DIRECTORIES[kind]}/{name}".encode()
+        return self.prefix + f"{_DIRECTORIES.get(kind) or key_directory(kind)}/{name}".encode()
 
     def value(self, kind: str, name: str) -> bytes:
         """Return the value as etcd has it; empty if there is none."""
@@ -150,7 +158,7 @@ class OutlineStore:
 
 
 def index_outlines(keys: Keyspace, prefix: bytes) -> OutlineStore:
-    """Index a snapshot's objects. Of other custom resources, take only those that may be terminating."""
+    """Index a snapshot's objects. Custom resources that may be terminating are also under `CUSTOM`."""
 
     def read_pair(ordinal: int) -> memoryview:
         return keys.buffer[keys.starts[ordinal] + REVISION_BYTES : keys.ends[ordinal]]
@@ -161,8 +169,8 @@ def index_outlines(keys: Keyspace, prefix: bytes) -> OutlineStore:
         pair = read_pair(ordinal)
         directory, slash, raw_name = user_key(pair).rpartition(b"/")
         place = parse_directory(directory + slash)
-        if place.resource in _KINDS:
-            store.put(_KINDS[place.resource], place.full_name + raw_name.decode(errors="replace"), ordinal)
+        if place.resource not in _UNINDEXED:
+            store.put(kind_of(place.resource), place.full_name + raw_name.decode(errors="replace"), ordinal)
         if "." in place.resource and _DELETION_MARK.search(pair):
             store.put(CUSTOM, f"{place.resource} {place.full_name}{raw_name.decode(errors='replace')}", ordinal)
     return store

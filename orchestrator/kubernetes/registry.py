@@ -204,6 +204,22 @@ def api_resource(resource: str) -> str:
     return f"{_GROUPS[name]}/{name}" if name in _GROUPS else ""
 
 
+def stored_resource(served: str) -> str | None:
+    """Reverse `api_resource`. The group of a built-in resource may be `*`. Return None if etcd has no such resource."""
+    group, _, name = served.partition("/")
+    if name in _GROUPS and group in ("*", _GROUPS[name]):
+        return next((stored for stored, plural in _STORED_AS.items() if plural == name), name)
+    return f"{name}.{group}" if "." in group else None
+
+
+def key_directory(resource: str) -> str:
+    """Return the path after the prefix under which etcd has the ``resource`` of an ``ObjectKey``."""
+    for directory, name in _KUBECTL_NAMES.items():
+        if name == resource:
+            return directory
+    return "/".join(reversed(resource.split(".", 1)))
+
+
 def singular_resource(resource: str) -> str:
     """Return `configmap` for `configmaps`. A custom resource keeps its plural, as etcd's keys have no singular."""
     if resource.startswith("customresourcedefinitions."):

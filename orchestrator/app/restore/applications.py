@@ -17,6 +17,7 @@ from orchestrator.core.applications.departed import departed_workers
 from orchestrator.core.applications.earlier_restore import with_earlier_restore
 from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.jobs import has_old_job_controllers
 from orchestrator.core.applications.kept_pods import may_keep_pods
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import CopyScope
@@ -111,6 +112,7 @@ def _input_without_live_objects(
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_at_latest(_own_masters(checked), master_count, now_s),
         changed_resources=_changed_resources(scan, costing),
+        has_old_job_controllers=has_old_job_controllers(checked.settings),
         inherited=inherited,
     )
 

@@ -4,14 +4,16 @@ This changes nothing on the hosts.
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
 from orchestrator.app.session.snapshot_scan import SnapshotScan
+from orchestrator.core.applications.job_roles import job_roles, writable_resources
 from orchestrator.core.applications.writes import REMOVALS, written_kind
 from orchestrator.core.cost.comparison import (
     KeyComparison,
+    KeyWatch,
     count_objects,
     deleted_volumes,
     explain_no_comparison,
@@ -41,11 +43,13 @@ class DetailedCost:
         cost: The summary that is saved with the plan.
         rows: The cost by resource and namespace, with as many object names as were requested.
         outlined_changes: How each key that affects the applications has changed, if that is known.
+        writable_changes: The same for the other resources that the roles of Jobs name.
     """
 
     cost: Cost
     rows: tuple[ResourceCost, ...] = ()
     outlined_changes: Mapping[bytes, ChangeKind] | None = None
+    writable_changes: Mapping[bytes, ChangeKind] = field(default_factory=dict)
 
 
 async def compute_cost(
@@ -86,7 +90,10 @@ async def compute_cost(
         return DetailedCost(cost.model_copy(update={"reason": reason, "lost_s": None}))
     if member is None:
         return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
-    comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name, watched=KINDS)
+    outlined = KeyWatch(KINDS)
+    writable = KeyWatch(writable_resources(job_roles(scan.outlines), scan.outlines) - KINDS.keys())
+    watches = (outlined, writable)
+    comparison = KeyComparison(scan.index, contents.prefix, scan.facts.revision, all_names=every_name, watches=watches)
     try:
         revision, key_count = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
     except ResponseError as error:
@@ -102,7 +109,7 @@ async def compute_cost(
         "counts": count_objects(contents, rows),
         "returning_volumes": deleted_volumes(rows, contents),
     }
-    return DetailedCost(cost.model_copy(update=comparison_fields), rows, comparison.watched_changes)
+    return DetailedCost(cost.model_copy(update=comparison_fields), rows, outlined.changes, writable.changes or {})
 
 
 def kept_keys(writes: Iterable[ProtectiveWrite], placement: Placement | None, store: OutlineStore) -> set[bytes]:

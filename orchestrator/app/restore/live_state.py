@@ -5,6 +5,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
+from functools import cache, partial
 from itertools import chain
 
 from orchestrator.app.restore.checks import CheckedRestore
@@ -14,8 +15,11 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.terminal import unless_interrupted
 from orchestrator.core import timeouts
+from orchestrator.core.applications.dead_webhooks import unserved_webhooks
 from orchestrator.core.applications.earlier_restore import may_be_restored, pods_to_verify
+from orchestrator.core.applications.job_roles import job_roles
 from orchestrator.core.applications.parking import unseen_replacements
+from orchestrator.core.applications.reverted_work import HELM_RECORD, writable_namespaces
 from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.applications.successors import possible_successors
 from orchestrator.core.cost.live_keys import VALUES_PER_PAGE
@@ -30,9 +34,11 @@ from orchestrator.kubernetes.registry import parse_key
 
 _MAX_RESIZE_CANDIDATES = 256
 """The number of changed pods that are read only to find a resize. They take about 2 MB."""
+_MAX_WRITABLE_VALUES = 256
+"""The number of changed objects that are read only to see whether a Job could have made the change."""
 _OPTIONAL_READ_S = 10
 _NUMBERED = re.compile(r".*-\d+")
-_SCHEDULED = re.compile(r".*-\d{8}-[a-z0-9]{5}")
+_SCHEDULED = re.compile(r".*-(\d{8}|\d{10})-[a-z0-9]{5}")
 
 
 async def read_live(
@@ -104,10 +110,12 @@ async def _read_changes(
     values: dict[bytes, bytes | None] = {}
     wanted = []
     other_pods = {}
+    # Endpoints are read only to see whether a webhook that is dead in the snapshot has come to life.
+    webhook_endpoints = {snapshot.etcd_key("Endpoints", service) for service in unserved_webhooks(snapshot).values()}
     for key, change in costing.outlined_changes.items():
         if change is ChangeKind.DELETED:
             values[key] = None
-        elif _is_worth_reading(snapshot.prefix, key, change):
+        elif key in webhook_endpoints or _is_worth_reading(snapshot.prefix, key, change):
             wanted.append(key)
         elif (place := parse_key(snapshot.prefix, key)).resource == "pods":
             other_pods[place.full_name] = key
@@ -123,10 +131,23 @@ async def _read_changes(
     except ResponseError as error:
         raise ResponseError(f"the objects on {member.host} cannot be read: {error}") from error
     candidates = [other_pods[name] for name in sorted(other_pods.keys() - created - names)[:_MAX_RESIZE_CANDIDATES]]
+    for key, change in costing.writable_changes.items():  # an unread object counts as changed
+        values[key] = None if change is ChangeKind.DELETED else b""
+    candidates += _rewritten_by_jobs(snapshot, costing)[:_MAX_WRITABLE_VALUES]
     with suppress(ResponseError, TimeoutError):  # the plan reports unread pods
         async with asyncio.timeout(_OPTIONAL_READ_S):
             values |= await read_live_values(cluster, member, candidates, costing.cost.live_revision)
     return snapshot.with_changes(values)
+
+
+def _rewritten_by_jobs(snapshot: OutlineStore, costing: DetailedCost) -> list[bytes]:
+    """Return the keys without an outline that a Job could have updated. Their values show if only the status has."""
+    keys = [key for key, change in costing.writable_changes.items() if change is ChangeKind.CHANGED]
+    if not keys:
+        return []
+    namespaces_of = cache(partial(writable_namespaces, job_roles(snapshot)))
+    places = {key: parse_key(snapshot.prefix, key) for key in keys}
+    return [key for key, place in places.items() if namespaces_of(place.resource) & {None, place.namespace}]
 
 
 def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> bool:
@@ -136,7 +157,7 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
     if key.resource == "pods":
         return change is ChangeKind.CHANGED and bool(_NUMBERED.fullmatch(key.name))
     if key.resource in CONFIGURATION_KINDS:  # Helm's records are large, and no pod uses them
-        return change is ChangeKind.CHANGED and not key.name.startswith("sh.helm.release.")
+        return change is ChangeKind.CHANGED and not key.name.startswith(HELM_RECORD)
     if key.resource == "replicasets":  # only its owner matters
         return change is ChangeKind.CREATED
     return key.resource != "endpoints"

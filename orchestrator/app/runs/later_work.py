@@ -11,7 +11,7 @@ from orchestrator.core.applications.later_work import LaterWork, changed_work, l
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.applications.writes import new_values, written_kind
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.replaced_pods import newest_record
+from orchestrator.core.hosts.replaced_pods import newest_record, written_keys
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.text import join_names
@@ -41,7 +41,8 @@ async def keep_later_work(cluster: Cluster, plan: Plan, attempt: str, late: Coll
     for saved in filter(None, await read_stop_records(plan, remotes, cluster.deadline, _OUTCOME_FILE)):
         return LaterWork.model_validate_json(saved, extra="ignore")
     member = await restored_member(cluster, next(iter(remotes)))
-    outcome = await _write(cluster, plan, attempt, member, recorded, changes)
+    written = await _read_written(cluster, plan, remotes)
+    outcome = await _write(cluster, plan, attempt, member, recorded, changes, written)
     text = canonical_json(outcome).encode()
     await asyncio.gather(*(push_run_file(cluster, plan, attempt, host, _OUTCOME_FILE, text) for host in remotes))
     return outcome
@@ -69,6 +70,13 @@ async def _read_records(cluster: Cluster, plan: Plan, remotes: Mapping[str, Remo
     return empty.with_changes(values), present_jobs
 
 
+async def _read_written(cluster: Cluster, plan: Plan, remotes: Mapping[str, Remote]) -> set[bytes] | None:
+    assert plan.parking is not None
+    if not plan.parking.writable_resources:
+        return None
+    return written_keys(await read_stop_records(plan, remotes, cluster.deadline, "written"))
+
+
 async def _write(
     cluster: Cluster,
     plan: Plan,
@@ -76,6 +84,7 @@ async def _write(
     member: HostFacts,
     recorded: OutlineStore,
     changes: Mapping[tuple[str, str], bytes | None],
+    written: Collection[bytes] | None,
 ) -> LaterWork:
     restored = await _read_restored(cluster, member, await empty_store(cluster, plan), recorded, changes)
     volumes = later_volumes(plan, restored, recorded)
@@ -87,7 +96,7 @@ async def _write(
         writes += volumes.writes
     else:
         gaps.append(f"these newer PVs could not be kept: {join_names([write.name for write in volumes.writes])}")
-    jobs = later_jobs(plan, restored, changes, cluster.clock.time()) if changes else LaterWork()
+    jobs = later_jobs(plan, restored, changes, cluster.clock.time(), written) if changes else LaterWork()
     gaps += jobs.gaps
     if await write_values(cluster, plan, attempt, member, new_values(jobs.writes, restored, None)):
         writes += jobs.writes

@@ -2,6 +2,8 @@
 
 import re
 from datetime import UTC, datetime
+from functools import lru_cache
+from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
@@ -16,13 +18,51 @@ _NAMED = {
     "@hourly": "0 * * * *",
 }
 _UNITS_S = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
+_ODD_OFFSETS_H = (-9.5, -3.5, -2.5, 3.5, 4.5, 5.5, 5.75, 6.5, 8.75, 9.5, 10.5, 12.75, 13.75)
+_OFFSETS_S = tuple(sorted((int(3600 * hours) for hours in (*range(-12, 15), *_ODD_OFFSETS_H)), key=abs))
+"""The offsets of the world's time zones, beginning with UTC."""
+
+
+class Timetable(NamedTuple):
+    """A schedule as a controller reads it whose clock is ``offset_s`` ahead of UTC."""
+
+    schedule: str
+    zone: str
+    offset_s: int = 0
+
+    def latest(self, after_s: int, until_s: float) -> int | None:
+        slot_s = latest_slot(self.schedule, self.zone, after_s + self.offset_s, until_s + self.offset_s)
+        return None if slot_s is None else slot_s - self.offset_s
+
+    def has_more_slots(self, count: int, after_s: int, until_s: float) -> bool:
+        for _ in range(count + 1):
+            slot_s = self.latest(after_s, until_s)
+            if slot_s is None:
+                return False
+            until_s = slot_s - 1
+        return True
+
+
+def depends_on_controller(schedule: str, zone: str) -> bool:
+    """Return whether the controller-manager's own time zone applies. It is UTC only in most containers."""
+    return not (zone or "TZ=" in schedule or "@every" in schedule)
+
+
+@lru_cache(maxsize=1024)
+def possible_timetables(schedule: str, zone: str, ran_s: int) -> tuple[Timetable, ...]:
+    """Return the timetables that have a slot at the time of a run, the most likely first. If none has, all."""
+    if not depends_on_controller(schedule, zone):
+        return (Timetable(schedule, zone),)
+    every = tuple(Timetable(schedule, zone, offset_s) for offset_s in _OFFSETS_S)
+    fitting = tuple(timetable for timetable in every if ran_s and timetable.latest(ran_s - 1, ran_s))
+    return fitting or every
 
 
 def latest_slot(schedule: str, zone: str, after_s: int, until_s: float) -> int | None:
     """Return the last time in a period at which a schedule is due, or None if there is none.
 
-    Without a ``zone``, this takes UTC, which a controller-manager has in its container. A schedule that cannot be read
-    may be due at any time, so the result is the end of the period.
+    Without a ``zone``, this takes UTC. A schedule that cannot be read may be due at any time, so the result is the end
+    of the period.
     """
     try:
         slot_s = _latest_slot(schedule.strip(), zone, after_s, int(until_s))

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.applications import DeadWebhook, EffectKind
 from orchestrator.kubernetes.outlines import CUSTOM, Outline, is_terminating
 
 _ADDRESS_RECORDS = {
@@ -39,7 +39,7 @@ def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
 
 
-def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+def webhook_harms(forecast_input: ForecastInput, groups: PodGroups, dead: Collection[DeadWebhook]) -> Iterator[Harm]:
     gone_pods = {*group.gone for group in groups.by_workload.values()}
     for kind in ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration"):
         for name, configuration in forecast_input.snapshot.items(kind):
@@ -47,10 +47,12 @@ def webhook_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
                 hooks = _refusing_hooks(configuration)
                 live_object = forecast_input.live_object(kind, name)
                 was_removed = live_object is not None and bool(hooks.keys() - _refusing_hooks(live_object).keys())
+                dead_names = {webhook.name for webhook in dead if webhook.configuration == f"{kind.lower()}s/{name}"}
+                working = [hook for hook in hooks.values() if hook.name not in dead_names]
                 if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
                     what = "will be restored, and will reject writes while its backend is unreachable"
                     yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
-                elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in hooks.values()):
+                elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in working):
                     what = "will reject writes until its backend is ready; none of its pods in the snapshot is running"
                     yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
 

@@ -7,6 +7,7 @@ from orchestrator.core.applications.addresses import AddressForecast
 from orchestrator.core.applications.attachments import AttachmentForecast
 from orchestrator.core.applications.configuration import older_configuration
 from orchestrator.core.applications.cron_jobs import cron_job_harms
+from orchestrator.core.applications.dead_webhooks import dead_webhooks
 from orchestrator.core.applications.dependencies import deletion_harms, network_harms, webhook_harms
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
@@ -25,7 +26,7 @@ from orchestrator.core.applications.placement import with_placement, without_str
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.resizes import resize_harms
 from orchestrator.core.applications.restored_objects import restored_objects
-from orchestrator.core.applications.secret_writers import secret_writers
+from orchestrator.core.applications.reverted_work import NO_WORK, WorkAtStake, work_at_stake
 from orchestrator.core.applications.services import ServiceForecast, service_harms
 from orchestrator.core.applications.volumes import VOLUME, check_room, newer_volumes, volume_harms
 from orchestrator.core.applications.workloads import (
@@ -39,12 +40,12 @@ from orchestrator.core.applications.writes import WRITTEN_KINDS, can_write, new_
 from orchestrator.core.model.applications import (
     Applications,
     ChangedService,
+    DeadWebhook,
     Effect,
     EffectKind,
     ProtectiveWrite,
     ReadyWorkload,
     RestoredObjects,
-    SecretWriters,
     WriteKind,
     describe_subject,
 )
@@ -104,15 +105,15 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
         failures.lines.append("unknown: whether a disk has moved; its pod may fail to start, or write to another disk")
     alone = replace(forecast_input, failures=failures)
     harms: list[Harm] = []
-    writers = SecretWriters()
+    work = NO_WORK
     with failures.examining("PVs"):
         harms += volume_harms(alone)
     with failures.examining("Jobs and CronJobs"):
-        writers = secret_writers(snapshot)
-        harms += cron_job_harms(alone, writers)
-        harms += job_harms(alone, PodGroups(alone), writers)
+        work = work_at_stake(snapshot, None)
+        harms += cron_job_harms(alone, work)
+        harms += job_harms(alone, PodGroups(alone), work)
     effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in harms])
-    restored = _record(alone, writes, writers)
+    restored = _record(alone, writes, work)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
     applications = Applications(
         effects=tuple(effects),
@@ -148,13 +149,16 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     doubts: Mapping[Workload, str] = {}
     with failures.examining("Secrets and ConfigMaps"):
         doubts = older_configuration(forecast_input, groups)
-    writers = SecretWriters()
+    work = NO_WORK
     with failures.examining("the roles of Jobs and CronJobs"):
-        writers = secret_writers(forecast_input.snapshot)
+        work = work_at_stake(forecast_input.snapshot, forecast_input.live)
+    dead: Sequence[DeadWebhook] = ()
+    with failures.examining("the webhooks' backends"):
+        dead = dead_webhooks(forecast_input, groups)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
         *service_harms(endpoints.services),
-        *_find_harms(forecast_input, groups, writers),
+        *_find_harms(forecast_input, groups, work, dead),
         *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
     choice = choose_parking(forecast_input, groups, _written_pods(forecast_input, harms))
@@ -169,7 +173,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         harms += vanished_pod_harms(forecast_input, groups, parked)
     harms.sort(key=_rank)
     effects, writes = _prevent(forecast_input, harms)
-    restored = _record(forecast_input, writes, writers)
+    restored = _record(forecast_input, writes, work)
     disks = AttachmentForecast(forecast_input, writes)
     disks.examine(groups, failures)
     writes = list(dict.fromkeys((*writes, *disks.writes)))
@@ -189,6 +193,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         unknown=(*_unknowns(forecast_input, groups, silent_nodes), *disks.unknowns(), *failures.lines),
         may_lack_workers=forecast_input.live is None,
         moved_disks=tuple(disks.moved),
+        dead_webhooks=tuple(dead),
         unreachable_disk_nodes=tuple(sorted(disks.silent_nodes - forecast_input.omitted_nodes())),
         restored=restored,
         lacking_keys=(*_lacking_keys(forecast_input, harms), *disks.lacking_keys),
@@ -221,10 +226,10 @@ def _is_deferred(forecast_input: ForecastInput, write: ProtectiveWrite) -> bool:
 
 
 def _record(
-    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], writers: SecretWriters
+    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], work: WorkAtStake
 ) -> RestoredObjects | None:
     with forecast_input.failures.examining("Jobs and PVs after this plan"):
-        return restored_objects(forecast_input.snapshot, writes, writers)
+        return restored_objects(forecast_input, writes, work)
     return None
 
 
@@ -243,16 +248,18 @@ def _correct_addresses(
     return parking, unallocated
 
 
-def _find_harms(forecast_input: ForecastInput, groups: PodGroups, writers: SecretWriters) -> list[Harm]:
+def _find_harms(
+    forecast_input: ForecastInput, groups: PodGroups, work: WorkAtStake, dead: Collection[DeadWebhook]
+) -> list[Harm]:
     generators = {
         "operators": operator_harms(forecast_input, groups),
         "PVs": volume_harms(forecast_input),
         "objects that are being deleted": deletion_harms(forecast_input),
-        "Jobs": job_harms(forecast_input, groups, writers),
-        "CronJobs": cron_job_harms(forecast_input, writers),
+        "Jobs": job_harms(forecast_input, groups, work),
+        "CronJobs": cron_job_harms(forecast_input, work),
         "workloads": workload_harms(forecast_input, groups),
         "resized pods": resize_harms(forecast_input, groups),
-        "webhooks": webhook_harms(forecast_input, groups),
+        "webhooks": webhook_harms(forecast_input, groups, dead),
         "Nodes": node_harms(forecast_input, groups),
         "the pod network": network_harms(forecast_input),
     }
@@ -274,7 +281,7 @@ def _with_valid_writes(forecast_input: ForecastInput, harm: Harm) -> Harm:
 
 
 def _is_allowed(forecast_input: ForecastInput, harm: Harm) -> bool:
-    if harm.kind is EffectKind.RUNS_AGAIN:
+    if harm.kind is EffectKind.RUNS_AGAIN or any(write.kind is WriteKind.SKIP_RUNS for write in harm.writes):
         return forecast_input.scope.protections
     return forecast_input.scope.corrections
 

@@ -37,6 +37,7 @@ class ForecastInput:
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
+        has_old_job_controllers: Whether a Kubernetes before 1.22 serves the restored data.
         inherited: The parking of the open run that this restore takes over.
         parked_before: The pods that are parked in the live data. Without live objects, the pods that may be parked.
     """
@@ -62,6 +63,7 @@ class ForecastInput:
     stops_for_volumes: bool = False
     stopped_s: float | None = None
     changed_resources: Collection[str] = ()
+    has_old_job_controllers: bool = False
     inherited: Parking = field(default_factory=Parking)
     parked_before: tuple[ParkedPod, ...] = ()
     failures: ForecastFailures = field(default_factory=ForecastFailures)

@@ -8,14 +8,16 @@ A Job that is unfinished in the snapshot gets these edits:
     since then, it                     edit
     has completed                      its status is copied
     ... and the volumes are reverted   suspended, because its work may be reverted too
-    ... and it may write Secrets       suspended, for the same reason
+    ... and its Secret is reverted     suspended, for the same reason; a CronJob's run is repeated instead
+    ... and its other work is          its status is copied, and the result names that work; suspended if it has a TTL
+    has failed without any pod         its deadline starts anew
     has failed                         suspended, because the disaster may be the cause
     has completed some indexes         those are copied; suspended if the volumes are reverted, or without indexes
     was suspended                      suspended
     was deleted                        suspended; deleted if it is a CronJob's run, unless a restore may have done that
     may have finished                  suspended
 
-A run of a CronJob that writes Secrets is repeated instead: see `secret_writers`.
+`reverted_work` finds what a Job could have written. Before Kubernetes 1.22, no Job can be suspended, so it runs again.
 
 Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
@@ -25,12 +27,17 @@ import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 
-from orchestrator.core.applications.cron_jobs import RENEWS_SECRETS
+from orchestrator.core.applications.cron_jobs import describe_renewal, last_run_s
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
-from orchestrator.core.applications.job_traces import JobTraces
+from orchestrator.core.applications.job_traces import JobTraces, has_ttl
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SecretWriters, SuspensionCause, WriteKind
+from orchestrator.core.applications.reverted_work import WorkAtStake
+from orchestrator.core.applications.run_outcomes import is_withdrawn, missing_run_outcome, never_had_pod
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SuspensionCause, WriteKind
+from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
+from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.text import pluralize
+from orchestrator.etcd.versions import minor_version
 from orchestrator.kubernetes.outlines import (
     Outline,
     as_document,
@@ -43,14 +50,26 @@ from orchestrator.kubernetes.outlines import (
 _INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
 _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "will repeat the work that it has done since the snapshot"
+_NOT_AWAITED = (SuspensionCause.SUSPENDED, SuspensionCause.WORK_REVERTED)
+_OUTCOMES = {
+    SuspensionCause.FAILED: RunOutcome.FAILED,
+    SuspensionCause.SECRETS_REVERTED: RunOutcome.SUCCEEDED,
+    SuspensionCause.WORK_REVERTED: RunOutcome.SUCCEEDED,
+}
 
 
-def job_harms(forecast_input: ForecastInput, groups: PodGroups, secret_writers: SecretWriters) -> Iterator[Harm]:
+def has_old_job_controllers(settings: PlannedSettings) -> bool:
+    """Return whether any master has a Kubernetes before 1.22, in which `suspend` is missing, or off by default."""
+    minors = map(minor_version, settings.serving_versions or settings.snapshot_versions)
+    return any(minor < (1, 22) for minor in minors if minor)
+
+
+def job_harms(forecast_input: ForecastInput, groups: PodGroups, work: WorkAtStake) -> Iterator[Harm]:
     traces = JobTraces(forecast_input)
     for name, job in forecast_input.snapshot.items("Job"):
         with forecast_input.failures.examining(f"Job {name}"):
             if not (has_finished(job) or is_terminating(job)):
-                yield from _UnfinishedJob(forecast_input, groups, traces, secret_writers, name, job).harms()
+                yield from _UnfinishedJob(forecast_input, groups, traces, work, name, job).harms()
     may_be_running = {name for kind, name in groups.by_workload if kind == "Job"}
     if forecast_input.live:
         may_be_running.update(forecast_input.live.names("Job"))
@@ -95,14 +114,12 @@ class _UnfinishedJob:
         forecast_input: ForecastInput,
         groups: PodGroups,
         traces: JobTraces,
-        secret_writers: SecretWriters,
+        work: WorkAtStake,
         name: str,
         job: Outline,
     ) -> None:
         self.traces = traces
         self.cron_job = cron_job_of(name, job)
-        self.must_repeat = self.cron_job in secret_writers.cron_jobs
-        self.writes_secrets = self.cron_job is None and name in secret_writers.jobs
         self.forecast_input = forecast_input
         self.evidence = forecast_input.evidence
         self.name = name
@@ -113,19 +130,47 @@ class _UnfinishedJob:
         self.gone = set(self.group.gone)
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
+        self.is_withdrawn = self._is_withdrawn()
+        self.work = self._reverted_objects(work)
+
+    def _reverted_objects(self, work: WorkAtStake) -> RevertedWork:
+        if self.is_withdrawn:
+            return RevertedWork()
+        if self.cron_job is None:
+            return work.of("Job", self.name)
+        # Lagging objects may lack the end of a run, and what it has written.
+        has_ended = self.is_gone or (self.live_object is not None and has_finished(self.live_object))
+        return work.of("CronJob", self.cron_job, is_recorded=has_ended or self.evidence.has_last_writes)
+
+    def _is_withdrawn(self) -> bool:
+        """Return whether someone has suspended or deleted the Job, or its CronJob."""
+        if self.cron_job and is_withdrawn(self.forecast_input, self.cron_job):
+            return True
+        if not self.is_gone:
+            return self._was_suspended() and self._live_suspension() is SuspensionCause.SUSPENDED
+        if self.cron_job is None:  # unless a TTL or an earlier restore has deleted it
+            return self.evidence.continues_snapshot and not has_ttl(self.job)
+        if self._has_later_run():  # it has left the CronJob's history
+            return False
+        created_s = self.job.metadata.creationTimestamp.seconds
+        outcome = missing_run_outcome(self.forecast_input, self.traces, self.cron_job, created_s)
+        return outcome is RunOutcome.WITHDRAWN
+
+    def _has_later_run(self) -> bool:
+        stored = self.forecast_input.snapshot.get("CronJob", self.cron_job or "")
+        live = self.forecast_input.live_object("CronJob", self.cron_job or "")
+        return stored is not None and live is not None and last_run_s(live) > last_run_s(stored)
 
     def harms(self) -> Iterator[Harm]:
         if self.job.spec.suspend:
             yield from self._suspended_harms()
             return
         if harm := self._repetition():
-            if self.must_repeat:
-                harm = self._harm(f"{harm.what}, {RENEWS_SECRETS}")
             yield harm
         if self.live_object and has_finished(self.live_object):
             return
         if self._was_suspended():
-            yield self._harm("will run again, although it is currently suspended", self._hold(self._live_suspension()))
+            yield self._hold("will run again, although it is currently suspended", self._live_suspension())
         if any(map(self._is_signalled, self.pods)):
             what = "will be interrupted by the restore, and may then be marked Complete without having finished"
             yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
@@ -134,7 +179,7 @@ class _UnfinishedJob:
         live_object = self.live_object
         if live_object is None:
             return
-        if "Complete" in true_conditions(live_object) and not self._reverted_work():
+        if "Complete" in true_conditions(live_object) and not self._undoing_cause():
             yield self._completed_harm(live_object)
         elif not live_object.spec.suspend:
             yield self._harm("will be suspended again, and will start over if it is resumed")
@@ -143,36 +188,56 @@ class _UnfinishedJob:
         """Return which work the Job would repeat."""
         live_object = self.live_object
         if self.is_gone and self._was_restored():
-            return self._harm("will run again, although it has finished or was deleted", self._end_deleted())
+            return self._deleted_harm()
         if live_object and "Failed" in true_conditions(live_object):
-            return self._harm("will run again, although it has failed", self._hold(SuspensionCause.FAILED))
+            return self._failed_harm()
         if live_object and has_finished(live_object):
             return self._completed_harm(live_object)
         if live_object and live_object.status.succeeded > self.job.status.succeeded:
-            if self._can_keep_indexes(live_object) and not self._reverted_work():
+            if self._can_keep_indexes(live_object) and not self._undoing_cause():
                 return self._harm(_REPEATS, self._keep_indexes(live_object))
             # A count cannot be copied: nothing says which of the snapshot's pods it includes.
             cause = self._live_suspension() if self._was_suspended() else SuspensionCause.PROGRESSED
-            return self._harm(_REPEATS, self._hold(cause), remains=True)
+            return self._hold(_REPEATS, cause, remains=True)
         if not (self.is_gone or self._was_suspended()) and self._may_have_finished():
             what = "may run again, because it had not finished in the snapshot"
-            return self._harm(what, self._hold(SuspensionCause.UNKNOWN))
+            return self._hold(what, SuspensionCause.UNKNOWN)
         return None
+
+    def _failed_harm(self) -> Harm:
+        if not self.pods and not self.is_withdrawn and never_had_pod(self.forecast_input, self.traces, self.name):
+            write = ProtectiveWrite(kind=WriteKind.RESTART_DEADLINE, name=self.name)
+            what = "never had a pod, and will fail again at once, because its `activeDeadlineSeconds` has passed"
+            return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", what, (write,))
+        return self._hold("will run again, although it has failed", SuspensionCause.FAILED)
 
     def _completed_harm(self, live_object: Outline) -> Harm:
         what = "will run again, although it has finished"
-        if cause := self._reverted_work():
-            return self._harm(what, self._hold(cause))
+        if cause := self._undoing_cause():
+            return self._hold(what, cause)
+        run = None
+        if self.work.others and not self._has_later_run():  # the CronJob's own edit names those objects
+            run = self._unrepeated(RunOutcome.SUCCEEDED)
+            if self._would_expire() and not self.forecast_input.has_old_job_controllers:
+                return self._hold(what, SuspensionCause.WORK_REVERTED)
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
-        write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status)
+        write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status, run=run)
         return self._harm(what, [write, *self._removals(self.pods)])
 
-    def _reverted_work(self) -> SuspensionCause | None:
+    def _would_expire(self) -> bool:
+        """Return whether a TTL would delete the finished Job, and leave nothing from which to start it again."""
+        return has_ttl(self.job) and not self._is_cron_job_restored()
+
+    def _unrepeated(self, outcome: RunOutcome) -> UnrepeatedRun:
+        cron_job = self.cron_job if self._is_cron_job_restored() else None
+        return UnrepeatedRun(outcome=outcome, cron_job=cron_job, reverted=(*self.work.secrets, *self.work.others))
+
+    def _undoing_cause(self) -> SuspensionCause | None:
         """Return why the restore may undo what the Job has done, so that it must not stay Complete."""
         if self.forecast_input.restores_volumes:
             return SuspensionCause.VOLUMES_REVERTED
-        if self.writes_secrets:
+        if self.work.secrets and self.cron_job is None:
             return SuspensionCause.SECRETS_REVERTED
         return None
 
@@ -254,27 +319,45 @@ class _UnfinishedJob:
         write = ProtectiveWrite(kind=WriteKind.KEEP_INDEXES, name=self.name, argument=status)
         return [write, *self._removals(_pods_of_indexes(self.pods, indexes))]
 
-    def _end_deleted(self) -> list[ProtectiveWrite]:
+    def _deleted_harm(self) -> Harm:
+        what = "will run again, although it has finished or was deleted"
         # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
-        forecast_input = self.forecast_input
-        has_cron_job = self._is_cron_job_restored() and not forecast_input.is_deleted("CronJob", self.cron_job or "")
-        if not has_cron_job or self.evidence.may_be_restored or self.evidence.rolled_back or self._may_be_working():
-            return self._hold(SuspensionCause.DELETED)
-        return [ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name), *self._removals(self.pods)]
+        has_cron_job = self._is_cron_job_restored() and not self.forecast_input.is_deleted(
+            "CronJob", self.cron_job or ""
+        )
+        is_after_restore = self.evidence.may_be_restored or self.evidence.rolled_back is not None
+        if not has_cron_job or is_after_restore or self._may_be_working():
+            return self._hold(what, SuspensionCause.DELETED)
+        run = None
+        if self.work.others and not self._has_later_run():
+            run = self._unrepeated(RunOutcome.UNKNOWN)
+        write = ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name, run=run)
+        return self._harm(what, [write, *self._removals(self.pods)])
 
-    def _hold(self, cause: SuspensionCause) -> list[ProtectiveWrite]:
-        if self._may_be_working():
-            return []
+    def _hold(self, what: str, cause: SuspensionCause, *, remains: bool = False) -> Harm:
+        if self._may_be_working() or self._renews_secret():
+            return self._harm(what)
+        if self.forecast_input.has_old_job_controllers:
+            return self._harm(f"{what}; before Kubernetes 1.22, a Job cannot be suspended")
         # A CronJob's next run does the work, and whoever has suspended the live Job wants it so.
-        awaits_operator = self.cron_job is None and cause is not SuspensionCause.SUSPENDED
+        awaits_operator = self.cron_job is None and cause not in _NOT_AWAITED
+        run = None
+        if self.is_withdrawn:
+            run = self._unrepeated(RunOutcome.WITHDRAWN)
+        elif cause in _OUTCOMES:
+            run = self._unrepeated(_OUTCOMES[cause])
         suspension = ProtectiveWrite(
-            kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator
+            kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator, run=run
         )
         writes = [suspension, *self._removals(self.pods)]
         if self.cron_job and self._is_cron_job_restored():  # with `Forbid`, it would wait for the suspended Job
             uid = self.job.metadata.uid
             writes.append(ProtectiveWrite(kind=WriteKind.FORGET_RUN, name=self.cron_job, argument=uid))
-        return writes
+        return self._harm(what, writes, remains=remains)
+
+    def _renews_secret(self) -> bool:
+        is_suspended = self.job.spec.suspend or self._was_suspended()
+        return self.cron_job is not None and bool(self.work.secrets) and not is_suspended
 
     def _is_cron_job_restored(self) -> bool:
         return self.cron_job is not None and self.forecast_input.snapshot.get("CronJob", self.cron_job) is not None
@@ -310,6 +393,8 @@ class _UnfinishedJob:
         return is_stopped and self._may_run(name)
 
     def _harm(self, what: str, writes: Sequence[ProtectiveWrite] = (), *, remains: bool = False) -> Harm:
+        if self._renews_secret():
+            return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", f"{what}, {describe_renewal(self.work)}")
         return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", what, tuple(writes), remains)
 
 

@@ -10,21 +10,28 @@ from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.gaps import describe_damaged, lacking_keys
+from orchestrator.core.applications.job_roles import writable_resources
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
+from orchestrator.core.applications.reverted_work import later_work_at_stake
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
-from orchestrator.core.applications.writes import can_write, lacks_key
+from orchestrator.core.applications.writes import can_write, lacks_key, new_values
 from orchestrator.core.inventory.declared import Volumes
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects
+from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, RestoredObjects, WriteKind
+from orchestrator.core.model.job_work import RunOutcome
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import join_names
+from orchestrator.core.text import format_utc, join_names
 from orchestrator.core.times import to_unix_time
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.registry import parse_key
+
+_MAX_RANGES = 128
+"""etcd's default limit for the operations of one transaction."""
 
 
 class LaterWork(Frozen):
@@ -43,16 +50,25 @@ def with_later_work(
 ) -> Parking:
     """Say what the masters must record. Nothing changes without a quorum."""
     restored = forecast.applications.restored
-    changes = {}
+    changes: dict[str, object] = {}
     if restored and parking.had_quorum:
         changes["volumes_since"] = parking.revision
         if scope.protections and (restored.jobs or restored.cron_jobs):
             changes["jobs_since"] = parking.revision
+            changes["writable_resources"] = _recorded_resources(restored, forecast)
     if forecast.deferred:
         # The revisions of two histories cannot be compared.
         is_after_restore = forecast.placement is not None and forecast.placement.is_after_restore
         changes["volumes_since"] = 0 if is_after_restore else min(snapshot_revision, parking.revision)
     return parking.model_copy(update=changes)
+
+
+def _recorded_resources(restored: RestoredObjects, forecast: ApplicationForecast) -> tuple[str, ...]:
+    if forecast.placed is None:
+        return ()
+    resources = writable_resources(restored.job_roles, forecast.placed)
+    built_in_first = sorted(resources, key=lambda resource: ("." in resource, resource))
+    return tuple(built_in_first[:_MAX_RANGES])
 
 
 def changed_work(
@@ -66,30 +82,44 @@ def changed_work(
     for name in planned.cron_jobs:
         if name in recorded.names("CronJob"):
             changes["CronJob", name] = recorded.value("CronJob", name)
+    for name in set(recorded.names("Job")).difference(planned.suspended_jobs):
+        if ("CronJob", name.rpartition("-")[0]) in changes:  # it shows how that CronJob's run has ended
+            changes["Job", name] = recorded.value("Job", name)
     return changes
 
 
 def later_jobs(
-    plan: Plan, restored: OutlineStore, changes: Mapping[tuple[str, str], bytes | None], now_s: float
+    plan: Plan,
+    restored: OutlineStore,
+    changes: Mapping[tuple[str, str], bytes | None],
+    now_s: float,
+    written: Collection[bytes] | None = None,
 ) -> LaterWork:
-    """``restored`` has the changed objects, the Jobs' pods, and the Jobs' CronJobs."""
+    """``restored`` has the changed objects, the Jobs' pods, and the Jobs' CronJobs.
+
+    ``written`` has the keys that Jobs could have written after the plan, if the masters have recorded them.
+    """
     assert plan.applications is not None
     assert plan.applications.restored is not None
     is_after_restore = plan.is_undo or (plan.placement is not None and plan.placement.is_after_restore)
+    live = _presumed_live_objects(restored, changes, now_s)
+    writes = list(_reopened_runs(plan, restored, changes))
     forecast_input = ForecastInput(
-        restored,
+        restored.with_changes(new_values(writes, restored, None)),
         now_s,
-        LiveEvidence(may_be_restored=is_after_restore).current(_presumed_live_objects(restored, changes, now_s)),
+        LiveEvidence(may_be_restored=is_after_restore).current(live),
+        scope=CopyScope(protections=True),
         restores_volumes=plan.inventory.policies.volumes is not Volumes.NONE,
+        has_old_job_controllers=plan.applications.restored.has_old_job_controllers,
     )
-    writers = plan.applications.restored.secret_writers
-    harms = [*job_harms(forecast_input, PodGroups(forecast_input), writers), *cron_job_harms(forecast_input, writers)]
+    keys = None if written is None else [parse_key(restored.prefix, key) for key in written]
+    work = later_work_at_stake(plan.applications.restored, keys)
+    harms = [*job_harms(forecast_input, PodGroups(forecast_input), work), *cron_job_harms(forecast_input, work)]
     if is_after_restore:
         # A Job that the earlier restore's snapshot lacked was already missing when the plan examined it.
         missing = {f"Job {name}" for (_, name), value in changes.items() if value is None}
         harms = [harm for harm in harms if harm.subject not in missing]
     planned = {effect.subject for effect in plan.applications.effects if effect.kind is EffectKind.RUNS_AGAIN}
-    writes: list[ProtectiveWrite] = []
     gaps = []
     for harm in harms:
         if harm.writes and can_write(harm.writes, restored, None):
@@ -100,6 +130,19 @@ def later_jobs(
     gaps += [f"{subject} (changed after the plan) may run again: its encryption key is missing" for subject in locked]
     lacking = (*lacking_keys(forecast_input, harms), *locked)
     return LaterWork(writes=tuple(dict.fromkeys(writes)), gaps=tuple(gaps), lacking_keys=lacking)
+
+
+def _reopened_runs(
+    plan: Plan, restored: OutlineStore, changed: Collection[tuple[str, str]]
+) -> Iterator[ProtectiveWrite]:
+    """Take back the plan's edit for a run that was going on. It may have ended since, and even renewed a Secret."""
+    for write in plan.protective_writes:
+        was_running = write.kind is WriteKind.SKIP_RUNS and write.run and write.run.outcome is RunOutcome.INTERRUPTED
+        if was_running and ("CronJob", write.name) in changed:
+            earlier_utc = format_utc(to_unix_time(write.argument) - 1)
+            reopening = ProtectiveWrite(kind=WriteKind.RECORD_RUN, name=write.name, argument=earlier_utc)
+            if can_write([reopening], restored, None):
+                yield reopening
 
 
 def _presumed_live_objects(
@@ -129,6 +172,8 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
     """Keep the PVs that the restored data lacks. Any other one is only reported: a controller could bind it first."""
     writes = []
     gaps = []
+    deferred = plan.protection.deferred if plan.protection else ()
+    superseded = {write.name: write for write in deferred if write.kind is WriteKind.RETAIN_VOLUME and write.argument}
     lacking = [f"PV {name}" for name in recorded.names(VOLUME) if recorded.is_locked(VOLUME, name)]
     for name, volume in recorded.items(VOLUME):
         pvc = pvc_name(volume)
@@ -137,7 +182,8 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
             if pvc and stored and not pvc_name(stored):
                 gaps.append(f"PV {name} was bound to PVC {pvc} after the plan, and is now available with its data")
         elif volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(plan):
-            write = keep_volume(name, volume, is_released=volume.status.phase in ("Released", "Failed"))
+            is_released = volume.status.phase in ("Released", "Failed")
+            write = superseded.get(name) or keep_volume(name, volume, is_released=is_released)
             if write and lacks_key([write], restored, recorded):
                 gaps.append(f"PV {name} of PVC {pvc} was not kept, because its encryption key is missing")
                 lacking.append(f"PV {name}")

@@ -3,16 +3,18 @@
 from collections.abc import Sequence
 
 from orchestrator.core.applications.cron_jobs import last_run_s
+from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.reverted_work import WorkAtStake
 from orchestrator.core.applications.volumes import VOLUME, pvc_name
 from orchestrator.core.applications.writes import new_values
-from orchestrator.core.model.applications import JOB_WRITES, ProtectiveWrite, RestoredObjects, SecretWriters, WriteKind
-from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.core.model.applications import JOB_WRITES, ProtectiveWrite, RestoredObjects, WriteKind
 from orchestrator.kubernetes.outlines import has_finished, is_terminating
 
 
 def restored_objects(
-    snapshot: OutlineStore, writes: Sequence[ProtectiveWrite], secret_writers: SecretWriters
+    forecast_input: ForecastInput, writes: Sequence[ProtectiveWrite], work: WorkAtStake
 ) -> RestoredObjects:
+    snapshot = forecast_input.snapshot
     job_writes = [write for write in writes if write.kind in JOB_WRITES]
     copy = snapshot.with_changes(new_values(job_writes, snapshot, None)) if job_writes else snapshot
     jobs = []
@@ -32,7 +34,10 @@ def restored_objects(
         jobs=tuple(sorted(jobs)),
         suspended_jobs=tuple(sorted(suspended_jobs)),
         cron_jobs=cron_jobs,
-        secret_writers=secret_writers,
+        secret_writers=work.secret_writers,
+        job_roles=work.roles,
+        reverted_work=None if work.reverted is None else dict(work.reverted),
+        has_old_job_controllers=forecast_input.has_old_job_controllers,
         retained_volumes=tuple(sorted(retained)),
         free_volumes=tuple(sorted(free - reserved)),
     )

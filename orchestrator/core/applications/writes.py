@@ -17,7 +17,9 @@ WRITTEN_KINDS = {
     WriteKind.RETAIN_VOLUME: "PersistentVolume",
     WriteKind.RESERVE_VOLUME: "PersistentVolume",
     WriteKind.SKIP_RUNS: "CronJob",
+    WriteKind.RECORD_RUN: "CronJob",
     WriteKind.SUSPEND_JOB: "Job",
+    WriteKind.RESTART_DEADLINE: "Job",
     WriteKind.REMOVE_POD: "Pod",
     WriteKind.KEEP_NODE: "Node",
     WriteKind.PARK_POD: "Pod",
@@ -182,9 +184,13 @@ def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
             patch = {"spec": retain}
         case WriteKind.RESERVE_VOLUME:
             patch = {"spec": {**retain, "claimRef": {"uid": None, "resourceVersion": None}}}
-        case WriteKind.SKIP_RUNS:
+        case WriteKind.SKIP_RUNS | WriteKind.RECORD_RUN:
             patch = {"status": {"lastScheduleTime": write.argument}}
-        case WriteKind.SUSPEND_JOB | WriteKind.SUSPEND_CRON_JOB:
+        case WriteKind.SUSPEND_JOB:  # before Kubernetes 1.36, the controller lets its deadline run on
+            patch = {"spec": {"suspend": True}, "status": {"startTime": None}}
+        case WriteKind.RESTART_DEADLINE:
+            patch = {"status": {"startTime": None}}
+        case WriteKind.SUSPEND_CRON_JOB:
             patch = {"spec": {"suspend": True}}
         case WriteKind.FINISH_JOB | WriteKind.KEEP_INDEXES:
             patch = {"status": json.loads(write.argument)}

@@ -43,6 +43,23 @@ class _Tally:
         return Changes(total=self.total, names=tuple(self.names))
 
 
+@dataclass(slots=True)
+class KeyWatch:
+    """``changes`` says how each key of the ``resources`` has changed. It is None if there are too many."""
+
+    resources: Collection[str]
+    changes: dict[bytes, ChangeKind] | None = field(default_factory=dict)
+    _used_bytes: int = 0
+
+    def add(self, user_key: bytes, change: ChangeKind) -> None:
+        if change is ChangeKind.CREATED:
+            self._used_bytes += len(user_key) + 2 * _NAME_BYTES
+        if self._used_bytes > MAX_NAMES_BYTES:
+            self.changes = None
+        if self.changes is not None:
+            self.changes[user_key] = change
+
+
 class KeyComparison:
     """A comparison that receives the live keys one at a time and then reports how they differ from the snapshot.
 
@@ -50,9 +67,6 @@ class KeyComparison:
 
     Memory use is bounded. Each row of the result lists only a few names. After a few thousand rows, all further
     namespaces of a resource share one row. With ``all_names``, every name is kept and memory use is not bounded.
-
-    Attributes:
-        watched_changes: How each key of the ``watched`` resources has changed, or None if there are too many.
     """
 
     def __init__(
@@ -62,11 +76,9 @@ class KeyComparison:
         snapshot_revision: int,
         *,
         all_names: bool = False,
-        watched: Collection[str] = (),
+        watches: Iterable[KeyWatch] = (),
     ) -> None:
-        self.watched_changes: dict[bytes, ChangeKind] | None = {}
-        self._watched = watched
-        self._watched_bytes = 0
+        self._watched = {resource: watch for watch in watches for resource in watch.resources}
         self._index = index
         self._prefix = prefix.encode()
         self._snapshot_revision = snapshot_revision
@@ -115,7 +127,7 @@ class KeyComparison:
             return
         key = parse_key(self._prefix, user_key)
         if key.resource in self._watched:
-            self._watch(user_key, change)
+            self._watched[key.resource].add(user_key, change)
         group = key.resource, key.namespace, change
         if key.namespace and group not in self._tallies and self._name_budget.used_bytes > MAX_NAMES_BYTES // 2:
             group = key.resource, OTHER_NAMESPACES, change
@@ -133,14 +145,6 @@ class KeyComparison:
                     key.resource + key.namespace + key.full_name, _NAME_BYTES if tally.names else _ROW_BYTES
                 )
             tally.names.append(key.full_name)
-
-    def _watch(self, user_key: bytes, change: ChangeKind) -> None:
-        if change is ChangeKind.CREATED:
-            self._watched_bytes += len(user_key) + 2 * _NAME_BYTES
-        if self._watched_bytes > MAX_NAMES_BYTES:
-            self.watched_changes = None
-        if self.watched_changes is not None:
-            self.watched_changes[user_key] = change
 
     def _row(self, resource: str, namespace: str) -> ResourceCost:
         changes = {

@@ -10,6 +10,8 @@ from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.leaders import Leader, LeaderAction
 from orchestrator.core.model.plan import Plan
 
+_RUN_RECORDS = (WriteKind.SKIP_RUNS, WriteKind.RECORD_RUN)
+
 
 def unreleased_leaders(plan: Plan, health: ApplicationHealth | None) -> list[Leader]:
     released = health.released if health else ()
@@ -21,10 +23,20 @@ def fenced_databases(plan: Plan, health: ApplicationHealth | None) -> list[Leade
 
 
 def unreleased_writes(plan: Plan, health: ApplicationHealth | None) -> list[ProtectiveWrite]:
-    """Return the run's protective writes, without the suspensions that the operator has ended."""
+    """Return the run's protective writes, without the suspensions that the operator has ended.
+
+    Of several records of one CronJob's last run, only the latest counts.
+    """
     health = health or ApplicationHealth()
     writes = (*plan.protective_writes, *health.later_protections)
-    return [one for one in writes if one.kind is not WriteKind.SUSPEND_JOB or f"Job {one.name}" not in health.released]
+    last_records = {write.name: write for write in writes if write.kind in _RUN_RECORDS}
+    unreleased = []
+    for write in writes:
+        is_replaced = write.kind in _RUN_RECORDS and write is not last_records[write.name]
+        is_released = write.kind is WriteKind.SUSPEND_JOB and f"Job {write.name}" in health.released
+        if not (is_replaced or is_released):
+            unreleased.append(write)
+    return unreleased
 
 
 def awaiting_jobs(plan: Plan, health: ApplicationHealth | None) -> list[str]:

@@ -11,12 +11,13 @@ from collections.abc import Collection, Iterable
 from contextlib import suppress
 
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
-from orchestrator.core.hosts.queries import read_range
+from orchestrator.core.hosts.queries import read_range, read_response_body
 from orchestrator.core.model.parking import Parking
-from orchestrator.etcd.members import KeyValue, Range, ResponseError
+from orchestrator.etcd.members import KeyValue, Range, ResponseError, parse_reads
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outlines import Outline, read_outline
 from orchestrator.kubernetes.parked_pods import has_ended, has_identity, has_lasting_volume
+from orchestrator.kubernetes.registry import key_directory
 
 MAX_PODS = 1000
 """If more pods have changed since the plan, the response is too large to read during an outage."""
@@ -29,14 +30,35 @@ def range_request(prefix: str, parking: Parking) -> str:
 
 
 def directory_request(prefix: str, resource: str, **options: int) -> str:
+    return json.dumps(_directory_range(prefix, resource, **options), separators=(",", ":"))
+
+
+def written_keys_request(prefix: str, resources: Iterable[str], revision: int) -> str:
+    """Return a transaction that lists the keys of these resources that were written after a revision."""
+    reads = []
+    for resource in resources:
+        wanted = _directory_range(prefix, key_directory(resource), min_mod_revision=revision + 1, keys_only=True)
+        reads.append({"request_range": wanted})
+    return json.dumps({"success": reads}, separators=(",", ":"))
+
+
+def written_keys(records: Iterable[bytes]) -> set[bytes] | None:
+    """Return the keys in the responses to that transaction, or None if no master has one."""
+    answers = []
+    for record in records:
+        with suppress(ResponseError):
+            answers.append(parse_reads(read_response_body(record)))
+    return {*answer for answer in answers} if answers else None
+
+
+def _directory_range(prefix: str, resource: str, **options: int) -> dict[str, object]:
     directory = f"{prefix.rstrip('/')}/{resource}"
-    request = {
+    return {
         "key": b64encode(f"{directory}/".encode()).decode(),
         "range_end": b64encode(f"{directory}0".encode()).decode(),  # the character after the slash
         **options,
         "serializable": True,
     }
-    return json.dumps(request, separators=(",", ":"))
 
 
 def newest_record(records: Iterable[bytes]) -> Range | None:

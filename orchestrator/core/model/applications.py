@@ -6,6 +6,7 @@ from enum import StrEnum
 
 from pydantic import Field
 
+from orchestrator.core.model.job_work import JobRoles, RevertedWork, UnrepeatedRun
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.leaders import Leader
 from orchestrator.frozen import Frozen
@@ -150,8 +151,15 @@ class MovedDisk(Frozen):
         return bool(self.unrecorded) and not self.stale
 
 
+class DeadWebhook(Frozen):
+    """A webhook without a backend, in the snapshot and before the run. ``configuration`` is `RESOURCE/NAME`."""
+
+    configuration: str
+    name: str
+
+
 class SecretWriters(Frozen):
-    """Those whose ServiceAccounts may write Secrets, as `NAMESPACE/NAME`. A restore reverts such work.
+    """Those whose ServiceAccounts may write Secrets, as `NAMESPACE/NAME`. This decides where no objects are compared.
 
     Attributes:
         cron_jobs: These repeat their runs on purpose.
@@ -171,6 +179,9 @@ class RestoredObjects(Frozen):
         cron_jobs: For each CronJob that is not suspended, the Unix time up to which its runs count as done.
         retained_volumes: The PVs to which the run gives the reclaim policy `Retain`.
         free_volumes: The PVs that any PVC may bind.
+        job_roles: Empty before format 19.
+        reverted_work: By subject, such as `CronJob shop/night`. Null without live objects, and before format 19.
+        has_old_job_controllers: Whether a Kubernetes before 1.22 serves the data. False before format 19.
     """
 
     jobs: tuple[str, ...] = ()
@@ -179,6 +190,9 @@ class RestoredObjects(Frozen):
     secret_writers: SecretWriters = SecretWriters()
     retained_volumes: tuple[str, ...] = ()
     free_volumes: tuple[str, ...] = ()
+    job_roles: JobRoles = JobRoles()
+    reverted_work: dict[str, RevertedWork] | None = None
+    has_old_job_controllers: bool = False
 
     @property
     def has_work(self) -> bool:
@@ -200,6 +214,7 @@ class Applications(Frozen):
         leaders: The applications that record their leader in etcd. Null if the plan did not look for them.
         unreachable_disk_nodes: The lost or unreachable Nodes that keep their VolumeAttachments.
         restored: The Jobs, CronJobs and PVs as the run restores them. Null before format 17, and in a plain rollback.
+        dead_webhooks: Empty before format 19.
         lacking_keys: The Jobs, PVs and attachments that need an edit, for which an encryption key is missing. Empty
             before format 19.
     """
@@ -215,6 +230,7 @@ class Applications(Frozen):
     moved_disks: tuple[MovedDisk, ...] = ()
     unreachable_disk_nodes: tuple[str, ...] = ()
     restored: RestoredObjects | None = None
+    dead_webhooks: tuple[DeadWebhook, ...] = ()
     lacking_keys: tuple[str, ...] = ()
 
     def after_rollback(self) -> Applications:
@@ -224,7 +240,7 @@ class Applications(Frozen):
         what = "may have been interrupted by the restore, and may then count as Complete without having finished"
         effects = [effect for effect in self.effects if effect.kind is EffectKind.REPLICATED_DATA]
         effects += [Effect(kind=EffectKind.FALSE_SUCCESS, subject=subject, what=what) for subject in subjects]
-        return Applications(effects=tuple(effects), ready_before=self.ready_before)
+        return Applications(effects=tuple(effects), ready_before=self.ready_before, dead_webhooks=self.dead_webhooks)
 
 
 class WriteKind(StrEnum):
@@ -257,6 +273,8 @@ class WriteKind(StrEnum):
     LABEL_NODE = "label-node"
     YIELD_POD = "yield-pod"
     MOVE_ENDPOINTS = "move-endpoints"
+    RECORD_RUN = "record-run"
+    RESTART_DEADLINE = "restart-deadline"
 
 
 class SuspensionCause(StrEnum):
@@ -267,6 +285,7 @@ class SuspensionCause(StrEnum):
     PROGRESSED = "progressed"
     VOLUMES_REVERTED = "volumes-reverted"
     SECRETS_REVERTED = "secrets-reverted"
+    WORK_REVERTED = "work-reverted"
     SUSPENDED = "suspended"
     UNKNOWN = "unknown"
 
@@ -276,16 +295,17 @@ class ProtectiveWrite(Frozen):
 
     Attributes:
         name: The object, as `NAME` or `NAMESPACE/NAME`.
-        argument: The PVC for which a PV is reserved, the time up to which a CronJob's runs count as done,
-            the CronJob that a suspended Job blocks, the Node that has this Node's address range in the snapshot,
-            a Job's status as JSON, the UID of the Job to remove from a CronJob's status, the PV of an attachment,
-            a new attachment as JSON, or the volume to add to or remove from a Node's status.
+        argument: The PVC for which a PV is reserved, or which gets its older PV back; the time up to which a CronJob's
+            runs count as done; the CronJob that a suspended Job blocks; the Node that has this Node's address range in
+            the snapshot; a Job's status as JSON; the UID of the Job to remove from a CronJob's status; the PV of an
+            attachment; a new attachment as JSON; or the volume to add to or remove from a Node's status.
         is_from_live: Whether the object comes from the live data instead of the snapshot.
         old_policy: The reclaim policy that a PV would have without this write.
         is_done: Whether the skipped run of a CronJob is known to have succeeded.
         outline: If set, ``argument`` is a JSON merge patch for this kind of object, or for this view of a kind.
         cause: Why a Job is suspended. Null for other writes, and before format 17.
         awaits_operator: Whether a Job stays suspended only because the run cannot tell if its work is done.
+        run: What is known of the run that this write keeps from repeating. Null before format 19.
     """
 
     kind: WriteKind
@@ -297,6 +317,7 @@ class ProtectiveWrite(Frozen):
     outline: str = ""
     cause: SuspensionCause | None = None
     awaits_operator: bool = False
+    run: UnrepeatedRun | None = None
 
 
 class Protection(Frozen):
@@ -326,6 +347,8 @@ JOB_WRITES = (
     WriteKind.REMOVE_JOB,
     WriteKind.REMOVE_POD,
     WriteKind.SKIP_RUNS,
+    WriteKind.RECORD_RUN,
+    WriteKind.RESTART_DEADLINE,
     WriteKind.SUSPEND_CRON_JOB,
     WriteKind.FORGET_RUN,
 )

@@ -60,6 +60,7 @@ class Parking(Frozen):
         nodes_since: The revision after which the run keeps the Nodes that join, if it does.
         volumes_since: The same for the PVs that are created.
         jobs_since: The revision after which the run records the work of Jobs and CronJobs, if it does.
+        writable_resources: What their roles name. The run records its keys too. Empty before format 19.
     """
 
     pods: tuple[ParkedPod, ...] = ()
@@ -82,6 +83,7 @@ class Parking(Frozen):
     nodes_since: int | None = None
     volumes_since: int | None = None
     jobs_since: int | None = None
+    writable_resources: tuple[str, ...] = ()
 
     @property
     def has_later_writes(self) -> bool:

@@ -9,7 +9,7 @@ from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.queries import api_values, client_values
-from orchestrator.core.hosts.replaced_pods import directory_request, range_request
+from orchestrator.core.hosts.replaced_pods import directory_request, range_request, written_keys_request
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.parking import Parking
@@ -96,6 +96,8 @@ class ParkingPlanner:
             requests["jobs"] = directory_request(prefix, "jobs", min_mod_revision=parking.jobs_since + 1)
             requests["job_names"] = directory_request(prefix, "jobs", keys_only=True)
             requests["cron_jobs"] = directory_request(prefix, "cronjobs", min_mod_revision=parking.jobs_since + 1)
+            if parking.writable_resources:
+                requests["written"] = written_keys_request(prefix, parking.writable_resources, parking.jobs_since)
         for host in self.inventory.masters:
             member = self.facts_by_host[host.name].member
             # A member that hangs would add the request's whole timeout to the outage.

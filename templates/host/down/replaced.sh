@@ -2,12 +2,13 @@
 # change them, and etcd is about to stop.
 # Never fails: without a response, the run stops the newer pods on every worker.
 # values: client_url client_address client_ca client_cert client_key peer_cert peer_key request
-# values: [attachments] [nodes] [node_names] [csi_nodes] [volumes] [jobs] [job_names] [cron_jobs]
+# values: [attachments] [nodes] [node_names] [csi_nodes] [volumes] [jobs] [job_names] [cron_jobs] [written]
 #   request and the others   the bodies of etcd's range requests
+#   written                  a transaction that lists the keys which Jobs could have written
 {% include "host/lib/etcd/query_client.sh" %}
 {% include "host/lib/facts/maybe_gzip.sh" %}
-record() { # FILE REQUEST
-    if query_client POST /v3/kv/range "$2" | maybe_gzip >"$1.part"; then
+record() { # FILE REQUEST [METHOD]
+    if query_client POST "/v3/kv/${3:-range}" "$2" | maybe_gzip >"$1.part"; then
         mv "$1.part" "$1"
     fi
     rm -f "$1.part"
@@ -26,4 +27,5 @@ if [ -n "$jobs" ]; then
     record "$STATE/$RUN/job-names" "$job_names" &
     record "$STATE/$RUN/cron-jobs" "$cron_jobs" &
 fi
+if [ -n "$written" ]; then record "$STATE/$RUN/written" "$written" txn & fi
 wait

@@ -17,7 +17,7 @@ from orchestrator.etcd.details import predict_bump
 STATE = "/var/lib/orchestrator"
 _ETCD_RECORDS = (
     *("replaced", "attachments", "nodes", "node-names", "csi-nodes"),
-    *("volumes", "jobs", "job-names", "cron-jobs"),
+    *("volumes", "jobs", "job-names", "cron-jobs", "written"),
 )
 """What a run has read from etcd before it stopped. These files are compressed if the host has gzip."""
 WITHOUT_OBJECT_FILES = " ".join(f"! -name {name}" for name in (*_ETCD_RECORDS, "carried"))

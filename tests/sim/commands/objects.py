@@ -150,7 +150,15 @@ class ObjectStore:
     def record_changes(self, host, call):
         for file, name in _RECORDS.items():
             if host.etcd and call[name]:
-                host.disk.write(f"{call.run_dir}/{file}", self._read_directory(host, json.loads(call[name])))
+                host.disk.write(
+                    f"{call.run_dir}/{file}", http_response(self._read_directory(host, json.loads(call[name])))
+                )
+        if host.etcd and call["written"]:
+            ranges = [
+                self._read_directory(host, read["request_range"]) for read in json.loads(call["written"])["success"]
+            ]
+            responses = [{"response_range": found} for found in ranges]
+            host.disk.write(f"{call.run_dir}/written", http_response({"responses": responses}))
         return ""
 
     def _read_directory(self, host, request):
@@ -161,7 +169,7 @@ class ObjectStore:
         def is_wanted(each):
             return each.key.startswith(directory) and each.create_revision >= oldest and each.mod_revision >= written
 
-        return http_response(self._range(host, is_wanted))
+        return self._range(host, is_wanted)
 
     def elect_controllers(self, host, call):
         self._has_controllers = True

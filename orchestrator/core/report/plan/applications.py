@@ -13,7 +13,6 @@ from orchestrator.core.model.applications import (
     Effect,
     EffectKind,
     ProtectiveWrite,
-    SuspensionCause,
     WriteKind,
     describe_subject,
 )
@@ -21,11 +20,11 @@ from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.disks import describe_correction, disk_advice
 from orchestrator.core.report.plan.effects import describe_effects, describe_worst
+from orchestrator.core.report.plan.jobs import SUSPENSIONS, job_releases
 from orchestrator.core.report.plan.placement import placement_lines
 from orchestrator.core.report.plan.protection import gap_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.text import printable, shell_line
-from orchestrator.core.times import to_unix_time
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 
@@ -61,6 +60,8 @@ _WRITES = {
     WriteKind.RESERVE_VOLUME: "PV {name} will be reserved for PVC {argument}, with reclaim policy `Retain`",
     WriteKind.KEEP_ATTACHMENT: "PV {argument} will keep its current VolumeAttachment",
     WriteKind.SKIP_RUNS: "CronJob {name} will skip the runs scheduled up to {argument}",
+    WriteKind.RECORD_RUN: "CronJob {name} will count its runs up to {argument} as done",
+    WriteKind.RESTART_DEADLINE: "Job {name} never had a pod, and its deadline will start anew",
     WriteKind.SUSPEND_CRON_JOB: "CronJob {name} will stay suspended",
     WriteKind.FORGET_RUN: "CronJob {name} will not wait for its suspended Job",
     WriteKind.FINISH_JOB: "Job {name} will keep its current status, so it stays finished",
@@ -70,17 +71,6 @@ _WRITES = {
     WriteKind.PARK_POD: "pod {name} will be parked (kept Pending)",
     WriteKind.KEEP_NODE: "Node {name} will be kept, with its labels, taints and pod CIDR",
 }
-_SUSPENSIONS = {
-    SuspensionCause.FAILED: "it has failed since the snapshot",
-    SuspensionCause.DELETED: "it was deleted after the snapshot, perhaps when it had finished",
-    SuspensionCause.PROGRESSED: "it has done a part of its work since the snapshot",
-    SuspensionCause.VOLUMES_REVERTED: "it has completed since the snapshot, but its volumes may be reverted",
-    SuspensionCause.SECRETS_REVERTED: "it has completed since the snapshot, but may have written reverted Secrets",
-    SuspensionCause.SUSPENDED: "someone has suspended it since the snapshot",
-    SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
-}
-"""The restore removes the evidence, and the operator needs it to choose between resuming and deleting the Job."""
-_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED)
 
 
 def effect_lines(plan: Plan) -> tuple[str, ...]:
@@ -113,7 +103,7 @@ def _describe_write(write: ProtectiveWrite) -> str:
         count = json.loads(write.argument)["succeeded"]
         return f"Job {write.name} will keep its completed indexes ({count:,} in total)"
     if write.cause:
-        return f"Job {write.name} will be suspended, because {_SUSPENSIONS[write.cause]}"
+        return f"Job {write.name} will be suspended, because {SUSPENSIONS[write.cause]}"
     kind = display_kind(written_kind(write))
     return _WRITES[write.kind].format(kind=kind, name=write.name, argument=write.argument)
 
@@ -173,52 +163,20 @@ def held_writes(plan: Plan, health: ApplicationHealth | None) -> list[Protective
 def write_releases(writes: Iterable[ProtectiveWrite]) -> list[Release]:
     releases: list[Release] = []
     for write in writes:
-        if write.kind is WriteKind.SUSPEND_JOB:
-            releases += suspended_job_commands(write)
-        elif release := _release(write):
+        releases += job_releases(write)
+        if release := _release_volume(write):
             releases.append(release)
     return releases
 
 
-def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...]:
-    """Return both choices, each with a sentence. A tired operator takes the first, so it must not repeat a payment."""
-    namespace, _, name = write.name.rpartition("/")
-    delete = shell_line(("kubectl", "-n", namespace, "delete", f"job/{name}"))
-    resume = shell_line(("kubectl", "-n", namespace, "patch", f"job/{name}", "-p", '{"spec":{"suspend":false}}'))
-    state = f"Job {write.name} is suspended"
-    if write.cause:
-        state += f", because {_SUSPENSIONS[write.cause]}"
-    if write.argument:
-        state += f", and blocks CronJob {write.argument} if its concurrencyPolicy is `Forbid`"
-    if write.cause in _COMPLETED:
-        return (
-            (f"{state}. To keep it from running again, delete it:", delete),
-            (f"Or resume Job {write.name}, which REPEATS its work:", resume),
-        )
-    return (
-        (f"{state}. If it must still run, resume it, which repeats its work since the snapshot:", resume),
-        (f"Or delete Job {write.name}, if its work is done:", delete),
-    )
-
-
-def _release(write: ProtectiveWrite) -> tuple[str, str] | None:
-    namespace, _, name = write.name.rpartition("/")
-    kubectl = ["kubectl", "-n", namespace]
-    if write.kind is WriteKind.SUSPEND_CRON_JOB:
-        command = [*kubectl, "patch", f"cronjob/{name}", "-p", '{"spec":{"suspend":false}}']
-        sentence = f"CronJob {write.name} is still suspended, as it was before the restore. To resume it:"
-        return sentence, shell_line(command)
-    if write.kind is WriteKind.SKIP_RUNS and not write.is_done:
-        job = f"{name}-{int(to_unix_time(write.argument))}"
-        sentence = (
-            f"CronJob {write.name} will not repeat its run of {write.argument}. If that run did not succeed, start it:"
-        )
-        return sentence, shell_line([*kubectl, "create", "job", f"--from=cronjob/{name}", job])
-    return _release_volume(write)
-
-
 def _release_volume(write: ProtectiveWrite) -> tuple[str, str] | None:
     name = write.name
+    if write.kind is WriteKind.RETAIN_VOLUME and write.argument:
+        sentence = (
+            f"PVC {write.argument} is bound to its older PV again. What was written since the PVC was recreated is on "
+            f"PV {name}, which was retained. This shows its disk:"
+        )
+        return sentence, shell_line(["kubectl", "describe", f"pv/{name}"])
     if write.kind is WriteKind.RESERVE_VOLUME and write.old_policy == "Retain":
         sentence = f"PV {name} is reserved for PVC {write.argument}. Recreate the PVC, then check that it is bound:"
         return sentence, shell_line(["kubectl", "get", f"pv/{name}"])

@@ -1,12 +1,13 @@
 """The summary's lines about the edits that protect the applications. Those that outlast the run are never cut."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCause, WriteKind
 from orchestrator.core.model.leaders import LeaderAction
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled
-from orchestrator.core.text import MAX_LISTED, agree, name_first, pluralize
+from orchestrator.core.report.plan.jobs import has_reverted_work, job_releases, reverted_work_subject
+from orchestrator.core.text import MAX_LISTED, ShellLine, agree, name_first, pluralize, printable
 
 
 def is_lasting_suspension(write: ProtectiveWrite) -> bool:
@@ -22,7 +23,20 @@ def protection_lines(plan: Plan) -> Lines:
     texts = [*_fences(plan), *_suspensions(plan)]
     if edits := _other_edits(plan):
         texts.append(edits)
-    return labelled("protection", (*texts, *gap_lines(plan)))
+    lines = labelled("protection", (*texts, *gap_lines(plan)))
+    return lines + reverted_work_lines("not repeated", plan.protective_writes)
+
+
+def reverted_work_lines(label: str, writes: Iterable[ProtectiveWrite]) -> Lines:
+    """Return the commands for the first few runs whose work the restore may revert, and the names of the others."""
+    reverted = list(filter(has_reverted_work, writes))
+    lines = []
+    for write in reverted[:MAX_LISTED]:
+        for sentence, command in job_releases(write):
+            lines += [(label, sentence), ("", ShellLine(command))]
+    if others := ", ".join(map(reverted_work_subject, reverted[MAX_LISTED:])):
+        lines.append((label, f"the work of these may be reverted too, and the report has their commands: {others}"))
+    return tuple((label, printable(text)) for label, text in lines)
 
 
 def long_suspension_lines(plan: Plan) -> Lines:

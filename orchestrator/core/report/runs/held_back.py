@@ -3,6 +3,7 @@
     what is held back                          the screen shows
     a fenced database, a stranded disk         every command
     a lasting suspension                       the commands of the first few, and every other name
+    a run whose work may be reverted           the same
     a pod that needs a new address             the first few commands, and a count
     a PV, a CronJob's skipped or suspended run the worst command, and a count of each kind
 
@@ -14,6 +15,7 @@ from collections.abc import Iterable, Sequence
 
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.model.applications import Applications, ProtectiveWrite, WriteKind
+from orchestrator.core.model.job_work import RunOutcome
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.applications import (
@@ -23,7 +25,8 @@ from orchestrator.core.report.plan.applications import (
     urgent_releases,
     write_releases,
 )
-from orchestrator.core.report.plan.protection import is_lasting_suspension, suspended_subject
+from orchestrator.core.report.plan.jobs import has_reverted_work
+from orchestrator.core.report.plan.protection import is_lasting_suspension, reverted_work_lines, suspended_subject
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.text import MAX_LISTED, ShellLine, pluralize, printable
 
@@ -35,6 +38,7 @@ _ORDINARY = {
     WriteKind.SUSPEND_JOB: "suspended run",
 }
 """The worst come first."""
+_UNFINISHED_RUNS = {RunOutcome.FAILED: "failed run", RunOutcome.INTERRUPTED: "interrupted run"}
 
 
 def held_back_lines(plan: Plan, health: ApplicationHealth | None, *, lists_all: bool) -> Lines:
@@ -46,7 +50,9 @@ def held_back_lines(plan: Plan, health: ApplicationHealth | None, *, lists_all: 
     writes = held_writes(plan, health)
     lines += _lasting_lines([write for write in writes if is_lasting_suspension(write)])
     lines += _recreation_lines(plan.applications or Applications())
-    return lines + _ordinary_lines([write for write in writes if not is_lasting_suspension(write)])
+    lines += reverted_work_lines(_LABEL, writes)
+    ordinary = [write for write in writes if not (is_lasting_suspension(write) or has_reverted_work(write))]
+    return lines + _ordinary_lines(ordinary)
 
 
 def _with_commands(releases: Iterable[Release]) -> Lines:
@@ -76,6 +82,12 @@ def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
     if len(worst_first) <= 2:  # a count would save only one command
         return _with_commands(write_releases(worst_first))
     worst, *others = worst_first
-    counts = Counter(write.kind for write in others)
-    rest = ", ".join(pluralize(count, _ORDINARY[kind]) for kind, count in counts.items())
+    counts = Counter(map(_noun, others))
+    rest = ", ".join(pluralize(count, noun) for noun, count in counts.items())
     return (*_with_commands(write_releases([worst])), (_LABEL, f"the report has the commands for the rest: {rest}"))
+
+
+def _noun(write: ProtectiveWrite) -> str:
+    if write.kind is WriteKind.SKIP_RUNS and write.run and write.run.outcome in _UNFINISHED_RUNS:
+        return _UNFINISHED_RUNS[write.run.outcome]
+    return _ORDINARY[write.kind]

@@ -6,7 +6,7 @@ from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases, unreleased_writes
 from orchestrator.core.leaders.wording import leader_commands
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.plan.applications import suspended_job_commands
+from orchestrator.core.report.plan.jobs import suspended_job_commands
 from orchestrator.core.report.runs.health import (
     UnhealthyError,
     investigate_workload,

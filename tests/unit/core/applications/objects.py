@@ -9,10 +9,11 @@ from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose, copy_scope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.model.applications import describe_subject
+from orchestrator.core.model.applications import Protection, describe_subject
 from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.times import to_unix_time
 from orchestrator.kubernetes.outline_store import OutlineStore
+from tests.support import builders
 
 NOW_S = to_unix_time("2030-01-02T03:00:30Z")
 DELETING = {"deletionTimestamp": "2030-01-01T00:00:00Z"}
@@ -115,3 +116,8 @@ def effects(*arguments, **fields):
 
 def all_writes(forecast):
     return ordered_writes(forecast.placement, forecast.writes, forecast.parking)
+
+
+def plan_of(forecast):
+    protection = Protection(base_sha256="0" * 64, writes=forecast.writes)
+    return builders.plan().model_copy(update={"applications": forecast.applications, "protection": protection})

@@ -1,21 +1,19 @@
 import json
 from dataclasses import replace
-from itertools import product
 
 import pytest
 
-from orchestrator.core.applications.cron_jobs import cron_job_harms
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.later_work import later_jobs
-from orchestrator.core.model.applications import Protection, RestoredObjects, SecretWriters
+from orchestrator.core.model.applications import RestoredObjects
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.plan.applications import check_lines, release_lines
 from orchestrator.core.report.plan.protection import protection_lines
-from tests.support import builders
 from tests.unit.core.applications.objects import (
     NOW_S,
     effects,
     forecast_input,
+    plan_of,
     pod,
     protect,
     protected,
@@ -26,6 +24,7 @@ from tests.unit.core.applications.objects import (
 
 COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}], "completionTime": "2030-01-02T01:00:00Z"}
 FAILED = {"conditions": [{"type": "Failed", "status": "True"}]}
+STARTED = {"startTime": "2030-01-01T00:00:00Z"}
 ACTIVE = {"active": [{"name": "pay", "uid": "shop/pay"}], "lastScheduleTime": "2030-01-02T02:00:00Z"}
 
 
@@ -39,11 +38,6 @@ def shard(index, **spec):
 
 def cron_job(status=ACTIVE, **spec):
     return stored("CronJob", "shop/night", {"schedule": "0 2 * * *", **spec}, status)
-
-
-def plan_of(forecast):
-    protection = Protection(base_sha256="0" * 64, writes=forecast.writes)
-    return builders.plan().model_copy(update={"applications": forecast.applications, "protection": protection})
 
 
 @pytest.mark.parametrize("pods", [None, []])
@@ -112,7 +106,7 @@ def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
     assert written["spec"]["suspend"]
     assert written["status"] == {"lastScheduleTime": "2030-01-02T02:00:00Z"}
     ((_, command),) = release_lines(plan_of(forecast))
-    assert command.startswith("kubectl -n shop patch cronjob/night")
+    assert command == "kubectl -n shop get cronjob/night"
 
 
 @pytest.mark.parametrize(
@@ -172,13 +166,14 @@ def kinds(given):
     ],
 )
 def test_work_that_has_failed_or_may_be_reverted_is_suspended(status, fields, owner):
-    given = forecast_input([job(owner=owner), shard(0)], [job(status, owner=owner)], [], **fields)
+    given = forecast_input([job(STARTED, owner=owner), shard(0)], [job(status, owner=owner)], [], **fields)
 
     forecast, restored = protect(given)
 
     assert restored.get("Job", "shop/pay").spec.suspend
     assert not restored.get("Job", "shop/pay").status.conditions
     assert not restored.get("Job", "shop/pay").status.succeeded
+    assert not restored.get("Job", "shop/pay").status.HasField("startTime")
     assert not restored.names("Pod")
     assert any(write.awaits_operator for write in forecast.writes) is (not owner)
 
@@ -295,9 +290,9 @@ def test_without_current_objects_only_a_job_that_may_have_finished_is_suspended(
     [
         (COMPLETE, None, False),
         (FAILED, None, True),
-        ({}, None, True),
+        ({"active": 1}, None, True),
         (None, "2030-01-02T02:01:00Z", False),
-        (None, "2030-01-01T02:01:00Z", True),
+        (None, "2030-01-01T02:01:00Z", False),
     ],
 )
 def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_success, is_listed):
@@ -312,7 +307,13 @@ def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_succe
 
 
 def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
-    plan = plan_of(protect(forecast_input([cron_job(DUE), job()], [cron_job(), job(FAILED)]))[0])
+    plan = plan_of(
+        protect(
+            forecast_input(
+                [cron_job(DUE), job()], [cron_job(), job(FAILED), stored("Job", f"shop/{LAST_RUN[:-6]}", {}, FAILED)]
+            )
+        )[0]
+    )
 
     (sentence, _), *_ = release_lines(plan)
 
@@ -356,61 +357,3 @@ def test_a_failed_forecast_holds_back_what_is_unknown():
     given = protected(forecast_input([job(), cron_job(DUE)]))
 
     assert {write.kind for write in no_forecast(given, "it timed out").writes} == {"suspend-job", "skip-runs"}
-
-
-SUBJECTS = {
-    True: [
-        {"kind": "ServiceAccount", "name": "renewer", "namespace": "shop"},
-        {"kind": "User", "name": "system:serviceaccount:shop:renewer"},
-        {"kind": "Group", "name": "system:serviceaccounts:shop"},
-    ],
-    False: [{"kind": "ServiceAccount", "name": "renewer", "namespace": "other"}, {"kind": "User", "name": "renewer"}],
-}
-RULES = {
-    True: [("", "secrets", "patch"), ("*", "secrets", "*"), ("", "secrets", "create")],
-    False: [("", "secrets", "get"), ("*", "*", "*"), ("", "configmaps", "patch"), ("example.com", "secrets", "patch")],
-}
-BINDINGS = [
-    ("RoleBinding", "shop/binding", "Role", "shop/role"),
-    ("RoleBinding", "other/binding", "ClusterRole", "role"),
-    ("ClusterRoleBinding", "binding", "ClusterRole", "role"),
-]
-
-
-@pytest.mark.parametrize(("is_bound", "writes_secrets"), list(product((True, False), repeat=2)))
-def test_a_cron_job_whose_role_writes_secrets_runs_again_and_the_plan_says_so(is_bound, writes_secrets):
-    template = {"jobTemplate": {"spec": {"template": {"spec": {"serviceAccountName": "renewer"}}}}}
-    live = [cron_job(**template), job(COMPLETE, owner="CronJob night")]
-    for subject, (group, resource, verb), names in product(SUBJECTS[is_bound], RULES[writes_secrets], BINDINGS):
-        binding_kind, binding, role_kind, role = names
-        rbac = [
-            (role_kind, role, {"rules": [{"apiGroups": [group], "resources": [resource], "verbs": [verb]}]}),
-            (binding_kind, binding, {"subjects": [subject], "roleRef": {"kind": role_kind, "name": "role"}}),
-        ]
-
-        forecast, _ = protect(forecast_input([cron_job(DUE, **template), job(owner="CronJob night"), *rbac], live))
-
-        repeated = [effect.subject for effect in forecast.applications.effects if "write Secrets" in effect.what]
-        if is_bound and writes_secrets:
-            assert repeated == ["CronJob shop/night", "Job shop/pay"]
-            assert not forecast.writes
-        else:
-            assert {write.kind for write in forecast.writes} == {"skip-runs", "finish-job"}
-
-
-@pytest.mark.parametrize(("deadline_s", "expected"), [(60, "older-configuration"), (86400, "runs-again")])
-def test_the_plan_says_if_a_deadline_keeps_a_cron_job_from_renewing_its_secret(deadline_s, expected):
-    given = forecast_input([cron_job(DUE, startingDeadlineSeconds=deadline_s)], [cron_job()])
-
-    assert [harm.kind for harm in cron_job_harms(given, SecretWriters(cron_jobs=("shop/night",)))] == [expected]
-
-
-@pytest.mark.parametrize(("account", "expected"), [("renewer", "suspend-job"), ("other", "finish-job")])
-def test_a_job_that_may_have_written_a_reverted_secret_does_not_stay_complete(account, expected):
-    spec = {"template": {"spec": {"serviceAccountName": account}}}
-    rbac = [
-        ("Role", "shop/role", {"rules": [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]}),
-        ("RoleBinding", "shop/binding", {"subjects": SUBJECTS[True][:1], "roleRef": {"kind": "Role", "name": "role"}}),
-    ]
-
-    assert kinds(forecast_input([stored("Job", "shop/pay", spec), *rbac], [job(COMPLETE)])) == {expected}

@@ -28,6 +28,8 @@ from tests.unit.core.report.sample_run import good_result
 
 DETAILS = ("8d5f1b0c2a3e4f60", "2893040912", "12,000")
 
+NEVER_AWAITED = {SuspensionCause.SUSPENDED, SuspensionCause.WORK_REVERTED}
+
 
 @pytest.fixture
 def run() -> CompletedRun:
@@ -70,7 +72,7 @@ def screen_after_suspensions(run, capsys, causes):
     return "".join(capsys.readouterr())
 
 
-@pytest.mark.parametrize("cause", [*SuspensionCause, None])
+@pytest.mark.parametrize("cause", [*sorted(set(SuspensionCause) - NEVER_AWAITED), None])
 def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys, cause):
     screen = screen_after_suspensions(run, capsys, [cause])
 

@@ -1,0 +1,120 @@
+"""What the roles of Jobs and CronJobs let them write.
+
+A role counts only for the resources that it names. One for all resources, such as `cluster-admin`, says nothing about
+the Job.
+
+Source: kubernetes/kubernetes pkg/registry/rbac/validation/rule.go.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import product
+from typing import NamedTuple
+
+from orchestrator.core.model.applications import SecretWriters
+from orchestrator.core.model.job_work import JobRoles, RoleGrant, WriteRule
+from orchestrator.kubernetes.outline_store import OutlineStore
+from orchestrator.kubernetes.outlines import Outline, has_finished
+from orchestrator.kubernetes.registry import api_resource, stored_resource
+
+_WRITING_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection"))
+_SELF_CHANGING = frozenset(
+    ("events", "leases", "endpoints", "endpointslices", "pods", "jobs", "replicasets", "controllerrevisions")
+)
+"""These differ from every snapshot, whatever a Job does. The last two follow their workloads."""
+
+
+class _Subject(NamedTuple):
+    """A user or a group. A ServiceAccount is a user with a special name."""
+
+    kind: str
+    name: str
+
+
+def job_roles(snapshot: OutlineStore) -> JobRoles:
+    templates = dict(_job_templates(snapshot))
+    if not templates:
+        return JobRoles()
+    bound = _grants_by_subject(snapshot)
+    rules: dict[str, tuple[WriteRule, ...]] = {}
+    grants = {}
+    for workload, (name, template) in sorted(templates.items()):
+        own = dict.fromkeys(grant for subject in _subjects_of(name, template) for grant in bound.get(subject, ()))
+        for grant in own:
+            if grant.role not in rules:
+                rules[grant.role] = tuple(_write_rules(snapshot, grant.role))
+        if writing := tuple(grant for grant in own if rules[grant.role]):
+            grants[workload] = writing
+    return JobRoles(rules={role: found for role, found in rules.items() if found}, grants=grants)
+
+
+def secret_writers(roles: JobRoles) -> SecretWriters:
+    names_by_kind = defaultdict(list)
+    for workload, grants in roles.grants.items():
+        if any(names_resource(rule, "secrets") for grant in grants for rule in roles.rules[grant.role]):
+            kind, name = workload.split(" ", 1)
+            names_by_kind[kind].append(name)
+    return SecretWriters(cron_jobs=tuple(names_by_kind["CronJob"]), jobs=tuple(names_by_kind["Job"]))
+
+
+def names_resource(rule: WriteRule, resource: str) -> bool:
+    """``resource`` is named as in an `ObjectKey`."""
+    group, _, plural = api_resource(resource).partition("/")
+    return f"{group}/{plural}" in rule.resources or f"*/{plural}" in rule.resources
+
+
+def writable_resources(roles: JobRoles, snapshot: OutlineStore) -> set[str]:
+    """Return the resources that any role names, as in an `ObjectKey`."""
+    rules = [*of_role for of_role in roles.rules.values()]
+    named = {*rule.resources for rule in rules}
+    candidates = {*filter(None, map(stored_resource, named)), *snapshot.resources()}
+    return {resource for resource in candidates if any(names_resource(rule, resource) for rule in rules)}
+
+
+def _job_templates(snapshot: OutlineStore) -> Iterator[tuple[str, tuple[str, Outline]]]:
+    for name in snapshot.names("CronJob"):
+        if cron_job := snapshot.get("CronJob", name, "CronJobRuns"):
+            yield f"CronJob {name}", (name, cron_job.spec.jobTemplate)
+    for name, job in snapshot.items("Job"):
+        if not has_finished(job) and (template := snapshot.get("Job", name, "JobRuns")):
+            yield f"Job {name}", (name, template)
+
+
+def _subjects_of(name: str, job: Outline) -> list[_Subject]:
+    namespace = name.partition("/")[0]
+    account = job.spec.template.spec.serviceAccountName or "default"
+    groups = ("system:serviceaccounts", f"system:serviceaccounts:{namespace}")
+    return [_service_account(namespace, account), *(_Subject("Group", group) for group in groups)]
+
+
+def _service_account(namespace: str, name: str) -> _Subject:
+    return _Subject("User", f"system:serviceaccount:{namespace}:{name}")
+
+
+def _grants_by_subject(snapshot: OutlineStore) -> dict[_Subject, list[RoleGrant]]:
+    grants = defaultdict(list)
+    for kind in ("RoleBinding", "ClusterRoleBinding"):
+        for name, binding in snapshot.items(kind):
+            namespace = name.rpartition("/")[0]
+            role = binding.roleRef.name
+            if binding.roleRef.kind == "Role":
+                role = f"{namespace}/{role}"
+            grant = RoleGrant(role=role, namespace=namespace or None)
+            for subject in binding.subjects:
+                if subject.kind == "ServiceAccount":
+                    grants[_service_account(subject.namespace or namespace, subject.name)].append(grant)
+                else:
+                    grants[_Subject(subject.kind, subject.name)].append(grant)
+    return grants
+
+
+def _write_rules(snapshot: OutlineStore, name: str) -> Iterator[WriteRule]:
+    role = snapshot.get("Role" if "/" in name else "ClusterRole", name)
+    for rule in role.rules if role else ():
+        verbs = _WRITING_VERBS if "*" in rule.verbs else _WRITING_VERBS.intersection(rule.verbs)
+        # Of all subresources, only `scale` changes what someone has declared.
+        plurals = {resource.removesuffix("/scale") for resource in rule.resources} - {"*", *_SELF_CHANGING}
+        plurals = {plural for plural in plurals if "/" not in plural}
+        resources = sorted(f"{group}/{plural}" for group, plural in product(rule.apiGroups, plurals))
+        if verbs and resources:
+            yield WriteRule(resources=tuple(resources), verbs=tuple(sorted(verbs)), names=tuple(rule.resourceNames))

@@ -1,0 +1,176 @@
+"""Find what the restore reverts, and a Job could have written.
+
+That is an object which differs from the snapshot, and which a role of the Job's ServiceAccount lets it write. Nothing
+records who has written an object, so this is only evidence. Only names leave this module.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache, partial
+from typing import NamedTuple
+
+from orchestrator.core.applications.configuration import DataSource, has_same_data
+from orchestrator.core.applications.job_roles import job_roles, names_resource, secret_writers, writable_resources
+from orchestrator.core.model.applications import RestoredObjects, SecretWriters
+from orchestrator.core.model.job_work import JobRoles, RevertedWork, RoleGrant
+from orchestrator.kubernetes.declared import declared_state
+from orchestrator.kubernetes.fields import ObjectError
+from orchestrator.kubernetes.outline_store import OutlineStore, kind_of
+from orchestrator.kubernetes.outlines import KINDS, read_outline
+from orchestrator.kubernetes.registry import ObjectKey
+
+HELM_RECORD = "sh.helm.release."
+_MAX_NAMES = 3
+_UPDATING = frozenset(("update", "patch"))
+_STORING = _UPDATING | {"create"}
+_DELETING = frozenset(("delete", "deletecollection"))
+_KEPT_IF_NEWER = ("nodes", "persistentvolumes")
+_WORKLOADS = ("deployments", "statefulsets")
+_ANY_SECRET = RevertedWork(secrets=("Secrets",))
+
+
+class _Change(NamedTuple):
+    """A reverted object, and the verbs with which a Job could have made the change."""
+
+    key: ObjectKey
+    verbs: frozenset[str]
+
+    @property
+    def is_renewal(self) -> bool:
+        """Whether it may be a new token or password. A deleted Secret is the work of a clean-up."""
+        is_stored_secret = self.key.resource == "secrets" and self.verbs != _DELETING
+        return is_stored_secret and not self.key.name.startswith(HELM_RECORD)
+
+    def __str__(self) -> str:
+        return f"{KINDS.get(self.key.resource, self.key.resource)} {self.key.full_name}"
+
+
+@dataclass(frozen=True, slots=True)
+class WorkAtStake:
+    """``reverted`` is by subject, such as `CronJob shop/night`. It is None if no objects were compared."""
+
+    roles: JobRoles
+    secret_writers: SecretWriters
+    reverted: Mapping[str, RevertedWork] | None = None
+
+    def of(self, kind: str, name: str, *, is_recorded: bool = True) -> RevertedWork:
+        """Unless the run ``is_recorded`` in the live objects, they may lack its writes too. Then the role decides."""
+        if self.reverted is not None and is_recorded:
+            return self.reverted.get(f"{kind} {name}", RevertedWork())
+        writers = self.secret_writers.cron_jobs if kind == "CronJob" else self.secret_writers.jobs
+        return _ANY_SECRET if name in writers else RevertedWork()
+
+
+NO_WORK = WorkAtStake(JobRoles(), SecretWriters())
+
+
+def work_at_stake(snapshot: OutlineStore, live: OutlineStore | None) -> WorkAtStake:
+    roles = job_roles(snapshot)
+    if live is None:
+        return WorkAtStake(roles, secret_writers(roles))
+    changes: list[_Change] = []
+    for resource in sorted(writable_resources(roles, snapshot)):
+        changes += _changes(snapshot, live, resource, writable_namespaces(roles, resource))
+    return WorkAtStake(roles, secret_writers(roles), _by_subject(roles, changes))
+
+
+def later_work_at_stake(planned: RestoredObjects, written: Collection[ObjectKey] | None) -> WorkAtStake:
+    """Add the objects that were ``written`` after the plan. Only their keys are known, if anything is."""
+    if written is None or planned.reverted_work is None:
+        return WorkAtStake(planned.job_roles, planned.secret_writers)
+    reverted = dict(planned.reverted_work)
+    changes = [_Change(key, _STORING) for key in written if key.resource not in _KEPT_IF_NEWER]
+    for subject, later in _by_subject(planned.job_roles, changes).items():
+        earlier = reverted.get(subject, RevertedWork())
+        secrets = tuple(dict.fromkeys((*later.secrets, *earlier.secrets)))
+        others = tuple(dict.fromkeys((*later.others, *earlier.others)))
+        reverted[subject] = RevertedWork(secrets=secrets, others=others)
+    return WorkAtStake(planned.job_roles, planned.secret_writers, reverted)
+
+
+def writable_namespaces(roles: JobRoles, resource: str) -> set[str | None]:
+    """Return where any Job may write a resource. None stands for everywhere."""
+    naming = {role for role, rules in roles.rules.items() if any(names_resource(rule, resource) for rule in rules)}
+    return {grant.namespace for grants in roles.grants.values() for grant in grants if grant.role in naming}
+
+
+def _changes(
+    snapshot: OutlineStore, live: OutlineStore, resource: str, namespaces: Collection[str | None]
+) -> Iterator[_Change]:
+    kind = kind_of(resource)
+    for full_name in {*snapshot.names(kind), *live.names(kind)}:
+        namespace, _, name = full_name.rpartition("/")
+        if live.shares(snapshot, kind, full_name) or not (None in namespaces or namespace in namespaces):
+            continue
+        if full_name not in snapshot.names(kind):
+            verbs = None if resource in _KEPT_IF_NEWER else _STORING
+        elif full_name not in live.names(kind):
+            verbs = _DELETING
+        else:
+            verbs = _rewriting_verbs(snapshot, live, kind, full_name)
+        if verbs:
+            yield _Change(ObjectKey(resource, namespace, name), verbs)
+
+
+def _rewriting_verbs(snapshot: OutlineStore, live: OutlineStore, kind: str, name: str) -> frozenset[str] | None:
+    """Return None if the object is the same. Equal bytes show that without any key."""
+    if snapshot.value(kind, name) == live.value(kind, name):
+        return None
+    try:
+        old = snapshot.plain_value(kind, name)
+        new = live.plain_value(kind, name)
+        if kind == "Secret":
+            is_same = has_same_data(snapshot, live, DataSource(kind, name))
+        else:
+            is_same = declared_state(old) == declared_state(new)
+        is_recreated = _uid(old) != _uid(new)
+    except ObjectError:  # it is encrypted, or was too much to read
+        return _STORING
+    if is_same:
+        return None
+    return _STORING if is_recreated else _UPDATING
+
+
+def _uid(value: bytes) -> str:
+    return str(read_outline("Authorship", value).metadata.uid)
+
+
+def _by_subject(roles: JobRoles, changes: Iterable[_Change]) -> dict[str, RevertedWork]:
+    by_namespace: dict[str | None, list[_Change]] = defaultdict(list)
+    for change in changes:
+        by_namespace[None].append(change)
+        by_namespace[change.key.namespace].append(change)
+    # Many Jobs share a ServiceAccount.
+    work_of = cache(partial(_reverted_work, roles, by_namespace))
+    found = {subject: work_of(grants) for subject, grants in roles.grants.items()}
+    return {subject: work for subject, work in found.items() if work.secrets or work.others}
+
+
+def _reverted_work(
+    roles: JobRoles, by_namespace: Mapping[str | None, Sequence[_Change]], grants: tuple[RoleGrant, ...]
+) -> RevertedWork:
+    allowed = set()
+    for grant in grants:
+        for change in by_namespace.get(grant.namespace, ()):
+            if _allows(roles, grant.role, change):
+                allowed.add(change)
+    renewals = {change for change in allowed if change.is_renewal}
+    return RevertedWork(secrets=_describe(renewals), others=_describe(allowed - renewals))
+
+
+def _allows(roles: JobRoles, role: str, change: _Change) -> bool:
+    for rule in roles.rules[role]:
+        is_named = not rule.names or change.key.name in rule.names
+        if is_named and not change.verbs.isdisjoint(rule.verbs) and names_resource(rule, change.key.resource):
+            return True
+    return False
+
+
+def _describe(changes: Collection[_Change]) -> tuple[str, ...]:
+    """Put the workloads first: a reverted one may be down."""
+    ordered = sorted(changes, key=lambda change: (change.key.resource not in _WORKLOADS, change.key))
+    names = [str(change) for change in ordered[:_MAX_NAMES]]
+    if hidden_count := len(ordered) - len(names):
+        names.append(f"{hidden_count:,} more")
+    return tuple(names)

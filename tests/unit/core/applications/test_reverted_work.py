@@ -1,0 +1,319 @@
+"""A run since the backup is repeated, named or skipped by what the restore reverts."""
+
+import json
+import shlex
+from base64 import b64encode
+from itertools import product
+from random import Random
+
+import pytest
+
+from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.core.applications.later_work import changed_work, later_jobs
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.report.plan.applications import release_lines
+from orchestrator.core.report.plan.protection import protection_lines
+from orchestrator.core.report.runs.held_back import held_back_lines
+from orchestrator.kubernetes.declared import WITHOUT_STATUS
+from tests.unit.core.applications.objects import NOW_S, forecast_input, plan_of, protect, store, stored
+
+RUN_S = int(NOW_S - 3630)
+RUN = f"shop/night-{RUN_S // 60}"
+TEMPLATE = {"template": {"spec": {"serviceAccountName": "bot"}}}
+BOT = {"kind": "ServiceAccount", "name": "bot", "namespace": "shop"}
+EDIT = [
+    {"apiGroups": [""], "resources": ["secrets", "configmaps", "pods", "endpoints", "events"], "verbs": ["*"]},
+    {"apiGroups": ["apps"], "resources": ["deployments", "replicasets"], "verbs": ["create", "patch", "delete"]},
+    {"apiGroups": ["batch"], "resources": ["jobs", "cronjobs"], "verbs": ["*"]},
+    {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["*"]},
+    {"apiGroups": ["example.com"], "resources": ["widgets"], "verbs": ["*"]},
+]
+STATUSES = {
+    "succeeded": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]},
+    "failed": {"failed": 1, "conditions": [{"type": "Failed", "status": "True"}]},
+    "running": {"active": 1},
+    "no pod": {},
+    "no pod in time": {"conditions": [{"type": "Failed", "status": "True", "reason": "DeadlineExceeded"}]},
+}
+SEALED = b"k8s:enc:kms:v2:key:"
+
+
+def role(rules=EDIT, subject=BOT, binding="shop/bot"):
+    kind = "RoleBinding" if "/" in binding else "ClusterRoleBinding"
+    return [
+        ("ClusterRole", "role", {"rules": rules}),
+        (kind, binding, {"subjects": [subject], "roleRef": {"kind": "ClusterRole", "name": "role"}}),
+    ]
+
+
+def cron_job(day, status=None, **spec):
+    spec = {"schedule": "0 2 * * *", "suspend": False, "jobTemplate": {"spec": TEMPLATE}, **spec}
+    return stored("CronJob", "shop/night", spec, {"lastScheduleTime": f"2030-01-0{day}T02:00:00Z", **(status or {})})
+
+
+def run(state="succeeded", **spec):
+    return stored("Job", RUN, spec, STATUSES[state], owner="CronJob night")
+
+
+def secret(token, name="shop/token", **metadata):
+    return "Secret", name, {"metadata": {"uid": "1", **metadata}, "data": {"token": b64encode(token).decode()}}
+
+
+def web(replicas, ready=0, name="shop/web"):
+    return stored("Deployment", name, {"replicas": replicas}, {"readyReplicas": ready})
+
+
+def widget(size, **status):
+    return stored("widgets.example.com", "shop/w", {"size": size}, status)
+
+
+def leader(holder):
+    return stored("ConfigMap", "shop/lock", annotations={"control-plane.alpha.kubernetes.io/leader": holder})
+
+
+RENEWALS = {
+    "another value": ([secret(b"a")], [secret(b"b")]),
+    "a new Secret": ([], [secret(b"b")]),
+    "a recreated Secret": ([secret(b"a")], [secret(b"b", uid="2")]),
+    "no key": ([("Secret", "shop/token", SEALED + b"1")], [("Secret", "shop/token", SEALED + b"2")]),
+}
+OTHER_WORK = {
+    "Deployment shop/web": ([web(0)], [web(3)]),
+    "ConfigMap shop/new": ([], [stored("ConfigMap", "shop/new")]),
+    "Secret shop/old": ([secret(b"a", "shop/old")], []),
+    "Secret shop/sh.helm.release.v1.a.v2": ([], [secret(b"a", "shop/sh.helm.release.v1.a.v2")]),
+    "widgets.example.com shop/w": ([widget(1)], [widget(2)]),
+}
+NOISE = [
+    ([web(1, 0, "shop/api")], [web(1, 1, "shop/api")]),
+    ([secret(b"a", "shop/same")], [secret(b"a", "shop/same", annotations={"seen": "again"})]),
+    ([("Secret", "shop/sealed", SEALED)], [("Secret", "shop/sealed", SEALED)]),
+    ([secret(b"a", "bank/token")], [secret(b"b", "bank/token")]),
+    ([stored("widgets.example.com", "shop/x", {}, {"a": 1})], [stored("widgets.example.com", "shop/x", {}, {"a": 2})]),
+    ([leader("a")], [leader("b")]),
+    ([stored("Lease", "shop/l", {"holderIdentity": "a"})], [stored("Lease", "shop/l", {"holderIdentity": "b"})]),
+    ([], [stored("Endpoints", "shop/web"), stored("ReplicaSet", "shop/web-2"), stored("Service", "shop/unnamed")]),
+]
+
+
+def decide(before, after, rbac=None, **fields):
+    """Return what happens to the run of `shop/night`, and the result's lines."""
+    rbac = role() if rbac is None else rbac
+    live = None if after is None else [*after, *rbac]
+    forecast, copy = protect(forecast_input([cron_job(1), *before, *rbac], live, **fields))
+    assert not forecast.errors
+    is_repeated = copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S
+    lines = held_back_lines(plan_of(forecast), None, lists_all=False)
+    return is_repeated, "\n".join(text for _, text in lines)
+
+
+def test_the_table_holds_for_generated_clusters():
+    for seed in range(300):
+        random = Random(seed)
+        state = random.choice(list(STATUSES))
+        renewal = random.choice((None, None, *RENEWALS))
+        other = random.choice((None, None, *OTHER_WORK))
+        withdrawal = random.choice((None, None, None, None, "suspended", "deleted", "its Job is suspended"))
+        if withdrawal == "its Job is suspended":
+            state = "no pod"
+        changes = [*random.sample(NOISE, 3), RENEWALS.get(renewal, ([], [])), OTHER_WORK.get(other, ([], []))]
+        before = [*old for old, _ in changes]
+        after = [*new for _, new in changes]
+        if withdrawal != "deleted":
+            after += [cron_job(2, suspend=withdrawal == "suspended")]
+            after += [run(state, suspend=withdrawal == "its Job is suspended")]
+
+        is_repeated, text = decide(before, after)
+
+        if withdrawal:
+            assert not is_repeated, seed
+            assert "create job" not in text, seed
+            assert '"suspend":false' not in text, seed
+        elif state.startswith("no pod") or renewal:
+            assert is_repeated, seed
+            assert not text, seed
+        else:
+            assert not is_repeated, seed
+            assert (f"may have written {other}, which" in text) is bool(other), seed
+            assert ("which has failed" in text) is (state == "failed"), seed
+            assert ("ends unfinished" in text) is (state == "running"), seed
+            assert ("create job --from=cronjob/night" in text) is bool(other or state != "succeeded"), seed
+
+
+def rule(group, resource, verb, *names):
+    return [{"apiGroups": [group], "resources": [resource], "verbs": [verb], "resourceNames": list(names)}]
+
+
+@pytest.mark.parametrize(
+    ("rbac", "is_renewed"),
+    [
+        (role(rule("", "secrets", "patch")), True),
+        (role(rule("*", "secrets", "*")), True),
+        (role(rule("", "secrets", "update", "token")), True),
+        (role(rule("", "secrets", "update", "other")), False),
+        (role(rule("", "secrets", "get")), False),
+        (role(rule("", "secrets", "create")), False),
+        (role(rule("", "secrets", "delete")), False),
+        (role(rule("*", "*", "*")), False),
+        (role(rule("example.com", "secrets", "patch")), False),
+        (role(binding="bank/bot"), False),
+        (role(binding="everywhere"), True),
+        (role(subject={"kind": "User", "name": "system:serviceaccount:shop:bot"}), True),
+        (role(subject={"kind": "Group", "name": "system:serviceaccounts:shop"}), True),
+        (role(subject={"kind": "User", "name": "bot"}), False),
+        (role(subject=BOT | {"namespace": "bank"}), False),
+    ],
+)
+def test_only_what_a_role_allows_counts(rbac, is_renewed):
+    assert decide([secret(b"a")], [secret(b"b"), cron_job(2), run()], rbac)[0] is is_renewed
+
+
+def test_a_token_in_the_namespace_of_another_binding_is_renewed():
+    after = [secret(b"b", "bank/token"), cron_job(2), run()]
+
+    assert decide([secret(b"a", "bank/token")], after, role(binding="bank/bot"))[0]
+
+
+@pytest.mark.parametrize(("resource", "is_named"), [("deployments/scale", True), ("deployments/status", False)])
+def test_scaling_is_the_only_subresource_that_counts(resource, is_named):
+    _, text = decide([web(0)], [web(3), cron_job(2), run()], role(rule("apps", resource, "patch")))
+
+    assert ("Deployment shop/web" in text) is is_named
+
+
+@pytest.mark.parametrize(("resource", "is_renewed"), [("secrets", True), ("configmaps", False), ("*", False)])
+def test_without_live_objects_the_role_decides(resource, is_renewed):
+    assert decide([], None, role(rule("", resource, "patch")))[0] is is_renewed
+
+
+@pytest.mark.parametrize(
+    ("spec", "status", "is_offered"),
+    [
+        pytest.param({}, {}, False, id="someone has deleted it"),
+        pytest.param({}, {"lastSuccessfulTime": "2030-01-02T02:01:00Z"}, True, id="it had succeeded"),
+        pytest.param({"failedJobsHistoryLimit": 0}, {}, True, id="a limit may have deleted it"),
+    ],
+)
+def test_a_run_without_a_job_is_offered_unless_someone_has_deleted_it(spec, status, is_offered):
+    is_repeated, text = decide([cron_job(1, **spec), web(0)], [cron_job(2, status, **spec), web(3)])
+
+    assert not is_repeated
+    assert ("create job" in text) is is_offered
+
+
+@pytest.mark.parametrize("change", [RENEWALS["another value"], OTHER_WORK["Deployment shop/web"]])
+def test_work_is_named_if_a_deadline_keeps_its_run_from_repeating(change):
+    before, after = change
+
+    _, text = decide([cron_job(1, startingDeadlineSeconds=60), *before], [cron_job(2), run(), *after])
+
+    assert f"may have written {after[0][0]} {after[0][1]}" in text
+
+
+def test_the_plan_names_the_run_and_the_object_with_the_command():
+    forecast, _ = protect(forecast_input([cron_job(1), web(0), *role()], [cron_job(2), run(), web(3), *role()]))
+
+    *_, (_, sentence), (_, command) = protection_lines(plan_of(forecast))
+
+    assert "CronJob shop/night will not repeat its run of 2030-01-02T02:00:00Z" in sentence
+    assert "Deployment shop/web" in sentence
+    assert command == f"kubectl -n shop create job --from=cronjob/night night-{RUN_S}"
+
+
+def installer(state, owner="", **spec):
+    return stored("Job", "shop/install", TEMPLATE | spec, STATUSES[state], owner=owner)
+
+
+@pytest.mark.parametrize(
+    ("owner", "spec", "change", "kind", "awaits", "verb"),
+    [
+        ("", {}, NOISE[0], "finish-job", False, None),
+        ("", {}, RENEWALS["a new Secret"], "suspend-job", True, "delete"),
+        ("", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "patch"),
+        ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "suspend-job", False, "patch"),
+        ("CronJob night", {}, NOISE[0], "finish-job", False, None),
+        ("CronJob night", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "create"),
+        ("CronJob night", {}, RENEWALS["a new Secret"], None, False, None),
+    ],
+)
+def test_a_job_that_was_running_in_the_snapshot(owner, spec, change, kind, awaits, verb):
+    before, after = change
+    common = [cron_job(2), *role()]
+    snapshot = [*common, *before, installer("running", owner, **spec)]
+
+    forecast, _ = protect(forecast_input(snapshot, [*common, *after, installer("succeeded", owner)]))
+
+    assert [(write.kind, write.awaits_operator) for write in forecast.writes] == ([(kind, awaits)] if kind else [])
+    releases = release_lines(plan_of(forecast))
+    assert [shlex.split(command)[3] for _, command in releases[:1]] == ([verb] if verb else [])
+    assert all(after[0][1] in sentence for sentence, _ in releases[:1])
+
+
+@pytest.mark.parametrize(
+    ("owner", "live"),
+    [
+        ("", []),
+        ("", [installer("running", suspend=True)]),
+        ("CronJob night", []),
+        ("CronJob night", [cron_job(2)]),
+        ("CronJob night", [cron_job(2, suspend=True), installer("failed")]),
+        ("CronJob night", [cron_job(2, suspend=True), installer("succeeded")]),
+    ],
+)
+def test_a_clean_up_that_was_running_and_was_withdrawn_does_not_strike_again(owner, live):
+    snapshot = [cron_job(2), installer("running", owner), web(1), secret(b"a"), *role()]
+    if owner:
+        snapshot[1][2]["metadata"]["creationTimestamp"] = "2030-01-02T02:00:01Z"
+
+    forecast, _ = protect(forecast_input(snapshot, [*live, secret(b"b"), *role()], []))
+
+    assert "shop/install" not in forecast.applications.restored.jobs
+    for _, command in release_lines(plan_of(forecast)):
+        assert shlex.split(command)[3] in ("get", "delete")
+
+
+def test_a_job_whose_deadline_has_passed_without_a_pod_starts_anew():
+    waiting = stored("Job", "shop/install", {}, {"startTime": "2030-01-01T00:00:00Z"})
+
+    _, copy = protect(forecast_input([waiting], [installer("no pod in time")]))
+
+    restored = json.loads(copy.value("Job", "shop/install"))
+    assert restored["status"] == {}
+    assert restored["spec"] == {}
+
+
+AFTER_PLAN = {
+    "nothing": ([], False, None),
+    "a Secret": ([b"/registry/secrets/shop/token"], True, None),
+    "another namespace": ([b"/registry/secrets/bank/token"], False, None),
+    "a Deployment": ([b"/registry/deployments/shop/web"], False, "Deployment shop/web"),
+    "an older plan": (None, True, None),
+}
+
+
+@pytest.mark.parametrize(("change", "has_begun"), list(product(AFTER_PLAN, (True, False))))
+def test_a_run_that_ends_after_the_plan(change, has_begun):
+    written, is_repeated, named = AFTER_PLAN[change]
+    at_plan = [cron_job(2), run("running")] if has_begun else [cron_job(1)]
+    forecast, copy = protect(forecast_input([cron_job(1), *role()], [*at_plan, *role()]))
+    plan = plan_of(forecast)
+    changes = changed_work(plan.applications.restored, store([cron_job(2), run()]), [RUN])
+
+    work = later_jobs(plan, copy, changes, NOW_S, written)
+
+    copy = copy.with_changes(new_values(work.writes, copy, None))
+    assert (copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S) is is_repeated
+    releases = release_lines(plan, ApplicationHealth(later_protections=work.writes))
+    assert [named in sentence for sentence, _ in releases] == ([True] if named else [])
+
+
+def test_the_kinds_without_a_status_are_those_of_the_schema():
+    schema = read_schema()
+    for type_name, struct in schema._kinds.items():
+        third = schema.fields(struct).get(3)
+        kind = type_name.rpartition(" ")[2]
+        if third and third.name == "status":
+            assert kind not in WITHOUT_STATUS
+        elif third and kind not in ("ControllerRevision", "Event", "EndpointSlice", "RangeAllocation"):
+            assert kind in WITHOUT_STATUS
