@@ -188,10 +188,11 @@ class _Wait:
 
     async def for_webhooks(self) -> None:
         self.cluster.reporter.step(_LABEL, _LABEL, "waiting", "testing the admission webhooks")
-        self.failing_webhooks, unchecked = await check_webhooks(self.api)
-        if self.failing_webhooks:  # a Service's endpoints lag behind its pods' readiness
+        dead = self.plan.applications.dead_webhooks if self.plan.applications else ()
+        self.failing_webhooks, unchecked = await check_webhooks(self.api, dead)
+        if not all(webhook.was_dead for webhook in self.failing_webhooks):  # endpoints lag behind the pods' readiness
             await self.clock.sleep(_POLL_S)
-            self.failing_webhooks, unchecked = await check_webhooks(self.api)
+            self.failing_webhooks, unchecked = await check_webhooks(self.api, dead)
         self.unchecked += unchecked
 
     async def _poll(self) -> Collection[PodOutlook]:

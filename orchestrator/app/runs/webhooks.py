@@ -1,6 +1,7 @@
 """Find the admission webhooks that block writes after a restore. This changes nothing."""
 
 import asyncio
+from collections.abc import Collection
 from contextlib import suppress
 from functools import partial
 
@@ -17,6 +18,7 @@ from orchestrator.core.health.webhooks import (
     selects_pods,
 )
 from orchestrator.core.hosts.api_calls import CONNECTIONS, ApiRequest, ApiResponse
+from orchestrator.core.model.applications import DeadWebhook
 from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES
 from orchestrator.core.objects.requests import failed_webhook
 
@@ -25,7 +27,9 @@ _SAMPLE_SIZE = 50
 """How many resources, and how many objects of each, are searched for an object that a webhook matches."""
 
 
-async def check_webhooks(api: RestoredApi) -> tuple[tuple[FailingWebhook, ...], tuple[str, ...]]:
+async def check_webhooks(
+    api: RestoredApi, dead: Collection[DeadWebhook] = ()
+) -> tuple[tuple[FailingWebhook, ...], tuple[str, ...]]:
     """Return the failing webhooks, and a sentence for each that could not be checked."""
     slots = asyncio.Semaphore(CONNECTIONS)
 
@@ -45,8 +49,13 @@ async def check_webhooks(api: RestoredApi) -> tuple[tuple[FailingWebhook, ...], 
     except ListError as error:
         return (), (f"the webhooks cannot be listed: {error}",)
     results = await asyncio.gather(*map(check, scopes))
-    failing = tuple(result for result in results if isinstance(result, FailingWebhook))
+    failing = tuple(_with_history(result, dead) for result in results if isinstance(result, FailingWebhook))
     return failing, tuple(result for result in results if isinstance(result, str))
+
+
+def _with_history(webhook: FailingWebhook, dead: Collection[DeadWebhook]) -> FailingWebhook:
+    was_dead = DeadWebhook(configuration=webhook.configuration, name=webhook.name) in dead
+    return webhook.model_copy(update={"was_dead": was_dead})
 
 
 async def _check(api: RestoredApi, scope: WebhookScope) -> FailingWebhook | str | None:

@@ -188,7 +188,26 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
     """Return the write that copies a live PV into the restored data, or None if its data is not needed."""
     assert forecast_input.live is not None
-    return keep_volume(name, live_object, is_released=_has_lost_pvc(forecast_input.live, live_object))
+    write = keep_volume(name, live_object, is_released=_has_lost_pvc(forecast_input.live, live_object))
+    if write and write.kind is WriteKind.RESERVE_VOLUME and _gets_older_volume(forecast_input, write.argument, name):
+        # A reservation would give this PV to the PVC if that is recreated again, although the older data is wanted.
+        return write.model_copy(update={"kind": WriteKind.RETAIN_VOLUME})
+    return write
+
+
+def _gets_older_volume(forecast_input: ForecastInput, pvc: str, newer: str) -> bool:
+    """Return whether the restore binds a PVC to another PV, which still exists with its data."""
+    snapshot = forecast_input.snapshot
+    stored_pvc = snapshot.get(CLAIM, pvc, "ClaimBinding")
+    if stored_pvc is None or stored_pvc.spec.volumeName in ("", newer):
+        return False
+    name = stored_pvc.spec.volumeName
+    older = snapshot.get(VOLUME, name)
+    live_object = forecast_input.live_object(VOLUME, name)
+    if older is None or live_object is None or _release_reason(snapshot, older, ()):
+        return False
+    has_same_data = pvc_name(live_object) in ("", pvc) and not _has_other_disk(forecast_input, name)
+    return has_same_data and not is_terminating(live_object)
 
 
 def keep_volume(name: str, live_object: Outline, *, is_released: bool) -> ProtectiveWrite | None:

@@ -30,12 +30,14 @@ class FailingWebhook(Frozen):
     Attributes:
         configuration: The object that declares it, as `RESOURCE/NAME`.
         resources: The resources in its rules.
+        was_dead: Whether it had no backend in the snapshot, nor before the run. Then it does not count as a failure.
     """
 
     name: str
     configuration: str
     resources: tuple[str, ...]
     reason: str
+    was_dead: bool = False
 
 
 class ApplicationHealth(Frozen):
@@ -79,6 +81,10 @@ class ApplicationHealth(Frozen):
         return self.back + len(self.not_back) + len(self.unconfirmed)
 
     @property
+    def newly_failing_webhooks(self) -> tuple[FailingWebhook, ...]:
+        return tuple(webhook for webhook in self.failing_webhooks if not webhook.was_dead)
+
+    @property
     def is_healthy(self) -> bool:
         has_stale_disk = any(moved.stale for moved in self.disks)
-        return not any((self.not_back, self.unconfirmed, self.failing_webhooks, self.unchecked, has_stale_disk))
+        return not any((self.not_back, self.unconfirmed, self.newly_failing_webhooks, self.unchecked, has_stale_disk))

@@ -36,7 +36,7 @@ def describe_problems(health: ApplicationHealth) -> str | None:
     problems = []
     if count := len(health.not_back):
         problems.append(f"{pluralize(count, 'workload')} {agree(count, 'is', 'are')} not ready")
-    if count := len(health.failing_webhooks):
+    if count := len(health.newly_failing_webhooks):
         problems.append(f"{pluralize(count, 'webhook')} {agree(count, 'blocks', 'block')} writes")
     if problems:
         return " and ".join(problems)
@@ -58,6 +58,8 @@ def describe_workload(workload: MissingWorkload) -> str:
 
 def describe_webhook(webhook: FailingWebhook) -> str:
     resources = "all matching resources" if {"*", "*/*"} & set(webhook.resources) else join_names(webhook.resources)
+    if webhook.was_dead:
+        return f"{webhook.name} blocks writes to {resources}, as it did before the run: {webhook.reason}"
     return f"{webhook.name} blocks writes to {resources}: {webhook.reason}"
 
 
@@ -94,8 +96,8 @@ def webhook_command(webhook: FailingWebhook) -> tuple[str, str]:
 
 def investigate(health: ApplicationHealth) -> NextStep | None:
     """Return the command that shows details of the first problem. A webhook may be the cause of the others."""
-    if health.failing_webhooks:
-        return suggest_external("kubectl", "describe", health.failing_webhooks[0].configuration)
+    if health.newly_failing_webhooks:
+        return suggest_external("kubectl", "describe", health.newly_failing_webhooks[0].configuration)
     workloads = [workload for workload in health.not_back if workload.pod] or health.not_back
     return investigate_workload(workloads[0]) if workloads else None
 

@@ -44,7 +44,7 @@ def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
     health = _only_failing(health)
     databases = [leader.subject for leader in fenced_databases(plan, health)]
     jobs = [f"Job {name}" for name in awaiting_jobs(plan, health)]
-    failing = [f"webhook {webhook.name}" for webhook in health.failing_webhooks]
+    failing = [f"webhook {webhook.name}" for webhook in health.newly_failing_webhooks]
     failing += [f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back]
     nodes = [f"Node {name}" for name in health.blind_nodes]
     names_by_task = {"choose the primary of": databases, "resume or delete": jobs, "fix": failing, "reboot": nodes}
@@ -62,7 +62,7 @@ def _only_failing(health: ApplicationHealth | None) -> ApplicationHealth:
 
 def _tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
     """Yield the webhooks first, because they may reject the other commands."""
-    yield from _as_tasks(map(webhook_command, health.failing_webhooks))
+    yield from _as_tasks(map(webhook_command, health.newly_failing_webhooks))
     yield from _as_tasks(leader_commands(fenced_databases(plan, health), health.reset_delays))
     yield from _job_tasks(plan, health)
     yield from _unedited_tasks(health.lacking_keys)

@@ -1,0 +1,103 @@
+"""A PVC that was recreated on an empty volume, and a webhook that has been dead for long."""
+
+import pytest
+
+from orchestrator.core.applications.forecast import forecast_applications
+from orchestrator.core.applications.later_work import later_volumes
+from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
+from orchestrator.core.model.applications import Protection
+from orchestrator.core.report.plan.applications import release_lines
+from orchestrator.core.report.runs.health import health_lines
+from orchestrator.core.report.runs.waiting import waiting_error
+from tests.support import builders
+from tests.unit.core.applications.objects import (
+    DELETING,
+    forecast_input,
+    plan_of,
+    protect,
+    running,
+    store,
+    stored,
+    volume,
+)
+
+OLD = volume("old", "data", "Retain")
+BEFORE = [OLD, stored("PersistentVolumeClaim", "shop/data", {"volumeName": "old"})]
+RECREATED = [volume("new", "data", uid="2"), stored("PersistentVolumeClaim", "shop/data", uid="2")]
+
+
+@pytest.mark.parametrize("is_static", [False, True])
+@pytest.mark.parametrize(
+    ("old", "is_reserved"),
+    [
+        pytest.param([OLD], False, id="exists"),
+        pytest.param([], True, id="gone"),
+        pytest.param([stored(*OLD[:2], OLD[2]["spec"], **DELETING)], True, id="terminating"),
+    ],
+)
+def test_a_newer_pv_is_reserved_only_if_the_older_one_is_gone(old, is_reserved, is_static):
+    snapshot = [*BEFORE, volume("new")] if is_static else BEFORE
+
+    forecast, copy = protect(forecast_input(snapshot, [*old, *RECREATED]))
+
+    spec = copy.get("PersistentVolume", "new").spec
+    assert spec.persistentVolumeReclaimPolicy == "Retain"
+    assert spec.claimRef.uid == ("" if is_reserved else "2")
+    ((sentence, command),) = release_lines(plan_of(forecast))
+    assert ("Recreate the PVC" in sentence) is is_reserved
+    assert "pv/new" in command
+
+
+def test_a_saved_plan_only_retains_it_too():
+    forecast, _ = protect(forecast_input(BEFORE, [OLD, *RECREATED], is_saved=True))
+    plan = builders.plan().model_copy(update={"protection": Protection(base_sha256="0", deferred=forecast.deferred)})
+
+    (write,) = later_volumes(plan, store(BEFORE), store(RECREATED)).writes
+
+    assert write.kind == "retain-volume"
+
+
+def webhook(client=None, **fields):
+    client = client or {"service": {"namespace": "shop", "name": "guard"}}
+    return "ValidatingWebhookConfiguration", "guard", {"webhooks": [{"name": "a.io", "clientConfig": client, **fields}]}
+
+
+def service(*subsets):
+    return [stored("Service", "shop/guard"), ("Endpoints", "shop/guard", {"subsets": list(subsets)})]
+
+
+READY = {"addresses": [{}]}
+UNREADY = {"notReadyAddresses": [{}]}
+
+
+@pytest.mark.parametrize(
+    ("snapshot", "live", "pods", "was_dead"),
+    [
+        pytest.param([webhook()], [webhook()], None, True, id="no Service"),
+        pytest.param([webhook(), *service()], [webhook(), *service()], None, True, id="no pod"),
+        pytest.param([webhook(), *service(UNREADY)], [webhook(), *service(READY)], None, False, id="it was starting"),
+        pytest.param([webhook(), *service(READY)], [webhook()], None, False, id="removed since"),
+        pytest.param([webhook()], [], None, False, id="mended by deleting it"),
+        pytest.param([webhook()], [webhook(failurePolicy="Ignore")], None, False, id="mended by ignoring it"),
+        pytest.param([webhook({"url": "a"})], [webhook({"url": "a"})], None, False, id="a URL"),
+        pytest.param([webhook()], None, [], True, id="the hosts show no newer pod"),
+        pytest.param([webhook()], None, [running("guard-1")], False, id="a newer pod may serve it"),
+        pytest.param([webhook(), *service(UNREADY)], None, [], False, id="its pod may be ready by now"),
+        pytest.param([webhook()], None, None, False, id="nothing is known"),
+    ],
+)
+def test_a_webhook_must_be_dead_in_the_snapshot_and_before_the_restore(snapshot, live, pods, was_dead):
+    applications = forecast_applications(forecast_input(snapshot, live, pods)).applications
+
+    assert bool(applications.dead_webhooks) is was_dead
+    assert applications.after_rollback().dead_webhooks == applications.dead_webhooks
+
+
+@pytest.mark.parametrize("was_dead", [True, False])
+def test_a_dead_webhook_is_listed_but_does_not_count(was_dead):
+    failing = FailingWebhook(name="a.io", configuration="a/b", resources=("pods",), reason="gone", was_dead=was_dead)
+    health = ApplicationHealth(failing_webhooks=(failing,))
+
+    assert (waiting_error(builders.plan(), health) is None) is was_dead
+    assert health.is_healthy is was_dead
+    assert any("a.io blocks writes to pods" in text for _, text in health_lines(health))
