@@ -62,6 +62,9 @@ LIVE_OBJECTS_S = 300.0
 DIAGNOSIS_S = 45.0
 """How long `status` and `join` wait for the diagnosis. It also tries API servers and ports that may never respond."""
 
+WAL_TRIAL_S = 30.0
+"""How long `check` reads the WALs after a backup. The cluster is down, and the restore reads them again."""
+
 COMPARE_FILES_S = 10.0
 """How long snapshots without metadata are read, to find the newest. Names and file times order the remaining files."""
 

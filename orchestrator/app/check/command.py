@@ -45,6 +45,7 @@ from orchestrator.engine.observe import Observation, suggest_new_host_key
 from orchestrator.errors import OrchestratorError
 lazy from orchestrator.app.check.candidates import read_candidates
 lazy from orchestrator.app.check.evidence import gather_evidence
+lazy from orchestrator.app.check.wal_trial import with_wal_trial
 lazy from orchestrator.app.rebuild.trial import try_rebuild
 
 
@@ -114,6 +115,9 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     observations = await with_archives(cluster, observations, findings)
     observations = await _prepare_advice(observations, diagnose(observations, findings), request, source, session)
     diagnosis = diagnose(observations, findings)
+    if diagnosis.backup_to_roll_forward:
+        observations = await with_wal_trial(observations, diagnosis, request.identity, source, session)
+        diagnosis = diagnose(observations, findings)
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:
         wanted = request.snapshot or SnapshotRequest.parse(restore.source.address, request.identity)

@@ -31,13 +31,10 @@ async def read_member_files(cluster: Cluster, host: str, etcd: EtcdConfig, wal: 
         if reading.database_damage:
             return reading
         paths = [f"{wal_directory(etcd)}/{name}" for name in wal.names]
-        with_wal = await _read_wal(cluster, host, paths, reading)
-        if with_wal.wal_damage:  # a segment looks damaged if etcd writes while it is read
-            with_wal = await _read_wal(cluster, host, paths, reading)
+        return await read_wal(cluster, host, paths, reading)
     except (HostReadError, OrchestratorError, WalError) as error:
         cluster.reporter.note(f"{host} was not fully examined: {printable(str(error))}")
         return None
-    return with_wal
 
 
 def _verify_database(path: Path) -> FileReading:
@@ -47,7 +44,15 @@ def _verify_database(path: Path) -> FileReading:
     return FileReading(applied_index=facts.consistent_index or 0, revision=facts.revision)
 
 
-async def _read_wal(cluster: Cluster, host: str, paths: list[str], reading: FileReading) -> FileReading:
+async def read_wal(cluster: Cluster, host: str, paths: list[str], reading: FileReading) -> FileReading:
+    """Add what these segments show. Raises HostReadError or WalError if they cannot be fetched."""
+    with_wal = await _read_segments(cluster, host, paths, reading)
+    if with_wal.wal_damage:  # a segment looks damaged if etcd writes while it is read
+        return await _read_segments(cluster, host, paths, reading)
+    return with_wal
+
+
+async def _read_segments(cluster: Cluster, host: str, paths: list[str], reading: FileReading) -> FileReading:
     reader = WalReader()
     for path in paths:
         script = Script(file="observe/wal_segment.sh", values={"path": path}, timeout_s=COPY_S)
@@ -59,5 +64,5 @@ async def _read_wal(cluster: Cluster, host: str, paths: list[str], reading: File
         try:
             await asyncio.to_thread(deque, entries, 0)
         except WalError as error:
-            return replace(reading, wal_damage=f"{Path(path).name}: {error}")
+            return replace(reading, wal_damage=f"{Path(path).name}: {error}", wal_index=reader.newest_index)
     return replace(reading, wal_index=reader.newest_index)

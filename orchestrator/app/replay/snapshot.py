@@ -73,6 +73,17 @@ async def find_end(source: ReadableSnapshot, wal: WalAccess) -> tuple[int, WalSo
             return (revision, replayed.sequence.used[-1]) if revision > base.facts.revision else None
 
 
+async def find_last_point(source: ReadableSnapshot, wal: WalAccess) -> str | None:
+    """Return `end`, or the last revision before the replay ends early; None if that adds nothing to the base."""
+    base, _ = await asyncio.to_thread(_open_base, source, QuietReporter(), allow_unhashed=True)
+    with private_spool() as spool:
+        async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
+            revision = replayed.replay.last_exact_revision
+            if revision <= base.facts.revision:
+                return None
+            return str(revision) if replayed.stop_reason else "end"
+
+
 async def write_replayed(
     source: ReadableSnapshot,
     replayed: ReplayedWal,

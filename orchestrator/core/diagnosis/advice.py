@@ -61,6 +61,14 @@ class Diagnosis:
         matters = self.verdict.chooses_data or is_unexplained or is_in_doubt
         return self.state.candidates if matters else ()
 
+    @property
+    def backup_to_roll_forward(self) -> Source | None:
+        """The first backup that is advised or offered with `--at end`."""
+        final = self.verdict.if_lost or self.verdict
+        restores = filter(None, (final.restore, final.stale, *final.offers))
+        backups = [restore for restore in restores if restore.source.kind is SourceKind.BACKUP]
+        return next((restore.source for restore in backups if restore.at == "end"), None)
+
     def undo(self, evidence: Indication) -> NextStep | None:
         return evidence.undo or suggest_on_host(evidence.host, evidence.commands, self.inventory)
 
@@ -155,6 +163,10 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         yield condition + _AFTER_BLOCKERS if verdict.instead.blockers else condition, _restore(verdict.instead)
     yield from _choices_of_doubtful_data(verdict, state)
     yield from _answers(verdict, state, observations)
+    for source in state.sources:
+        if verdict.cause and verdict.cause == source.way_back:
+            salvage = suggest_variant("restore", salvage=True, from_=source.address)
+            yield "if the cluster has run on other data since", salvage
     if verdict.step is Remedy.PUT_BACK:
         yield from _edits(state, observations.inventory)
 

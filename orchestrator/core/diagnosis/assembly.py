@@ -62,6 +62,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         searched=tuple(sorted({*earlier.places for earlier in observations.earlier.values()})),
         misplacements=tuple(find_misplacements(observations)),
         archives=observations.archives,
+        wal_trial=observations.wal_trial,
         moved=tuple(membership.moved),
         maybe_rejoined=tuple(member.host for member in members if may_have_rejoined(member.host, observations)),
     )
@@ -122,6 +123,6 @@ def _way_back(copy: Source, observations: Observations) -> Cause | None:
     return Cause(
         f"{directory} has this cluster's data from {format_utc(copy.written_s)}",
         "move it back, unless you have a newer backup elsewhere; then check again. If the cluster has run on other "
-        f"data since, use `restore --salvage --from {copy.address}`: only that protects moved disks and primaries",
+        "data since, use `restore --salvage` instead: only that protects moved disks and primaries",
         (shell_line(("mkdir", "-p", posixpath.dirname(path))), shell_line(("mv", "-T", directory, path))),
     )

@@ -207,7 +207,7 @@ def _side_members(state: ClusterState, observations: Observations) -> Iterator[S
 
 def _has_applied_its_wal(host: str, observations: Observations) -> bool:
     symptoms = observations.etcd_symptoms(host)
-    if symptoms is None or symptoms.reading is None:
+    if symptoms is None or symptoms.reading is None or symptoms.reading.wal_damage:
         return False
     return 0 < symptoms.reading.wal_index <= symptoms.reading.applied_index
 

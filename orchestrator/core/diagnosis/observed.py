@@ -11,6 +11,7 @@ from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observations.file_states import FileStates
 from orchestrator.core.diagnosis.observations.host_health import HostHealth
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.observations.wal_trial import WalTrial
 from orchestrator.core.diagnosis.state import Flaw
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -37,6 +38,7 @@ class Observations:
         backups: The good backups that were found, by the value of `--snapshot` that names each.
         backup_doubts: Why only the operator may choose each of these backups.
         readings: What each candidate for a restore holds, by its address.
+        wal_trial: None unless the WALs after the advised backup were read.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
         snapshot_versions: The versions that this snapshot records.
         snapshot_facts: Its facts, which show whether a WAL can continue it.
@@ -67,6 +69,7 @@ class Observations:
     is_aided: bool = False
     now_s: float = 0.0
     readings: Mapping[str, DataSummary | Flaw] = field(default_factory=dict)
+    wal_trial: WalTrial | None = None
     schedules: Mapping[str, MasterSchedule] | None = None
     files: Mapping[str, FileStates] = field(default_factory=dict)
     archives: Mapping[str, str] = field(default_factory=dict)

@@ -25,7 +25,7 @@ from orchestrator.etcd.snapshot import SnapshotFacts
 
 def member_sources(observations: Observations, members: Sequence[Member]) -> Iterator[Source]:
     """Yield what the members of a cluster without a quorum have on their disks."""
-    wal_until_s = max((wal.written_s for wal in _wals(observations, members)), default=0)
+    wal_until_s = max((wal.written_s for wal in _useful_wals(observations, members)), default=0)
     for member in members:
         facts = observations.facts.get(member.host)
         if facts is None or facts.member.config is None or member.data is Data.FOREIGN:
@@ -256,6 +256,12 @@ def _wals(observations: Observations, members: Sequence[Member]) -> list[WalFile
     return [symptoms.wal for symptoms in usable if symptoms.wal]
 
 
+def _useful_wals(observations: Observations, members: Sequence[Member]) -> list[WalFiles]:
+    """Return none if all are damaged before the backup's end. Otherwise an older backup would seem to reach further."""
+    trial = observations.wal_trial
+    return [] if trial and trial.at is None else _wals(observations, members)
+
+
 def _has_lost_wal(symptoms: Symptoms) -> bool:
     """Return whether the WAL ends before the intact database. Such a WAL is useless, however new its files are."""
     reading = symptoms.reading
@@ -275,7 +281,7 @@ def _wal_until(
     """Return how far the WALs can continue a backup; 0 if they begin after it. The replay checks this exactly."""
     if any(member.serves for member in members):
         return 0  # these WALs lead to the very state that is to be replaced
-    wals = _wals(observations, members)
+    wals = _useful_wals(observations, members)
     if is_archived:
         # The archive makes up for purged segments, but does not lead to a WAL that was recreated.
         continuing = [wal for wal in wals if not (wal.is_whole and began_later(wal.begun_s, taken_s))]

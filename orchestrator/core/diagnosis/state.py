@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from enum import Enum, StrEnum, auto
 
 from orchestrator.core.diagnosis.data_summary import DataSummary
+from orchestrator.core.diagnosis.observations.wal_trial import WalTrial
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
@@ -471,6 +472,7 @@ class ClusterState:
         moved: The masters that etcd lists at an address which they no longer have.
         maybe_rejoined: The excluded masters of which nothing can show whether an installer has joined them again.
         archives: For each host with a known secrets archive, the value of `put-back --from` that finds it.
+        wal_trial: None unless the WALs after the advised backup were read.
     """
 
     members: tuple[Member, ...]
@@ -502,6 +504,7 @@ class ClusterState:
     file_faults: tuple[FileFault, ...] = ()
     archives: Mapping[str, str] = field(default_factory=dict)
     stale_mounts: tuple[StaleMount, ...] = ()
+    wal_trial: WalTrial | None = None
     moved: tuple[str, ...] = ()
     maybe_rejoined: tuple[str, ...] = ()
 

@@ -583,6 +583,8 @@ def _point(source: Source, state: ClusterState) -> str | None:
         return None
     if state.loss:
         return state.loss.at or None
+    if state.wal_trial and state.wal_trial.backup == source.address:
+        return state.wal_trial.at
     return "end" if source.wal_until_s else None
 
 

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from orchestrator.core.backups.foreign import Skipped, describe_skipped
+from orchestrator.core.diagnosis.observations.wal_trial import WalTrial
 from orchestrator.core.diagnosis.offers import wals_without_base
 from orchestrator.core.diagnosis.repairs import repairs_to_run
 from orchestrator.core.diagnosis.state import (
@@ -377,9 +378,22 @@ def _restore(state: ClusterState, source: Source) -> str:
         return f"Restore {name}. An upgrade started after it, so later writes will not be replayed."
     if state.loss and state.loss.at:
         return f"Restore {name}, with the writes up to the deletion."
-    if source.wal_until_s:
+    return _restore_with_wal(name, source, state.wal_trial)
+
+
+def _restore_with_wal(name: str, backup: Source, trial: WalTrial | None) -> str:
+    """Promise only the writes that were read."""
+    if trial is None or trial.backup != backup.address:
+        if backup.wal_until_s:
+            return f"Restore {name}. The WAL was not read: the plan shows which later writes it can add."
+        return f"Restore {name}. No usable WAL was found, so later writes are not included."
+    if trial.is_intact:
         return f"Restore {name}, with the later writes from the WAL."
-    return f"Restore {name}. No usable WAL was found, so later writes are not included."
+    if trial.at is None:
+        return f"Restore {name}. Every member's WAL is damaged, so later writes are not included."
+    if trial.at == "end":
+        return f"Restore {name}. Every member's WAL is damaged: the restore shows which later writes it can add."
+    return f"Restore {name}, with the writes up to revision {trial.at}. After that, every member's WAL is damaged."
 
 
 def _question(state: ClusterState, verdict: Verdict) -> str:

@@ -1,6 +1,7 @@
 """`salvage` on the remains of a real etcd, behind a real sshd. Only the masters' facts are made up."""
 
 import os
+import re
 import shlex
 import shutil
 from dataclasses import dataclass, replace
@@ -17,14 +18,20 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.directory import BackupDirectory
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.verification import verify_snapshot
+from orchestrator.app.check.wal_trial import with_wal_trial
+from orchestrator.app.diagnosis.gather import ask
 from orchestrator.app.replay.hint import describe_at_end, list_own_wals
 from orchestrator.app.salvage.command import salvage
 from orchestrator.app.salvage.request import SalvageRequest
 from orchestrator.app.session.cluster import open_cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
-from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.backups.catalog import describe_backup
+from orchestrator.core.diagnosis.advice import diagnose
+from orchestrator.core.diagnosis.observations.symptoms import read_symptoms
+from orchestrator.core.diagnosis.observed import Observations
+from orchestrator.core.diagnosis.queries import member_queries
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.core.report.backups.results import SalvageResult
 from orchestrator.errors import OrchestratorError, RefusedError, suggest_retry
@@ -295,6 +302,35 @@ async def test_hint_counts_only_the_revisions_before_a_restore(scene: Scene) -> 
         hint = await describe_at_end(base, snapshot, wals, EARLY + 80, cluster)
     assert f"would save {LAST - EARLY} revisions" in hint
     assert hint.endswith(".kr-1/wal")
+
+
+@pytest.mark.parametrize(("damage", "point"), [(None, "end"), (0.8, r"\d+"), (0.1, "")])
+async def test_check_advises_only_the_later_writes_that_it_has_read(
+    scene: Scene, damage: float | None, point: str
+) -> None:
+    scene.zero_database()
+    if damage:
+        scene.damage_wal(damage)
+    facts = builders.masters(1)["master-1"]
+    etcd = replace(builders.etcd_of(facts), data=str(scene.member().parent), member_path=str(scene.member()))
+    facts = replace(facts, member=replace(facts.member, config=etcd))
+    master = host(scene.sshd, state=scene.root / "state", name="master-1")
+    backup = str(scene.history.backup)
+    async with open_cluster(inventory(master), QuietReporter()) as cluster:
+        cluster._known.whole["master-1"] = facts
+        session = Session.on(cluster)
+        observed = Observations(
+            cluster.inventory, {"master-1": facts}, snapshot=backup, snapshot_facts=open_snapshot(Path(backup)).facts
+        )
+        observed = replace(observed, symptoms=await ask(cluster, member_queries(observed), read_symptoms))
+        async with session.cleanup:
+            diagnosis = diagnose(await with_wal_trial(observed, diagnose(observed), None, None, session))
+            at = diagnosis.next_step.options["at"] or ""
+            restored = await load_snapshot(SnapshotRequest.parse(backup, None, at), session)
+            revision = open_snapshot(restored.path).facts.revision
+    assert re.fullmatch(point, at)
+    assert (revision > EARLY, revision == LAST) == (bool(point), damage is None)
+    assert ("with the later writes" in diagnosis.text) is (damage is None)
 
 
 async def test_no_command_is_suggested_if_no_remedy_is_known(scene: Scene) -> None:

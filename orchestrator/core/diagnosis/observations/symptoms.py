@@ -50,7 +50,7 @@ class FileReading:
 
     Attributes:
         applied_index: The last Raft entry that the database has applied.
-        wal_index: The last Raft entry in the WAL.
+        wal_index: The last Raft entry in the WAL, or before its damage.
     """
 
     database_damage: str = ""
