@@ -11,7 +11,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.plan import Plan, PlanKind
-from orchestrator.core.model.replay import describe_revision
+from orchestrator.core.model.replay import ReplayFacts, describe_revision
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import is_left_out_warning
 from orchestrator.core.plans.put_back import undoes_put_back
@@ -185,7 +185,7 @@ def _source_lines(plan: Plan, now_utc: str | None) -> Lines:
     return (
         *cost_warnings(plan),
         ("snapshot", _describe_snapshot(plan, now_utc)),
-        *_unconfirmed_replay_lines(plan),
+        *_replay_lines(plan.replay),
         *brief_settings_lines(plan.settings),
     )
 
@@ -214,10 +214,15 @@ def _describe_age(plan: Plan, now_utc: str | None) -> str:
     return f"{format_age(age_s)} old" if now_utc else f"{format_age(age_s)} old when planned"
 
 
-def _unconfirmed_replay_lines(plan: Plan) -> Lines:
-    if plan.replay is None or plan.replay.is_confirmed:
+def _replay_lines(replay: ReplayFacts | None) -> Lines:
+    if replay is None:
         return ()
-    return labelled("not checked", [check.detail for check in plan.replay.checks if not check.has_passed])
+    lines: Lines = ()
+    if replay.revision < replay.end_revision:  # the operator may have meant another time zone, or another deletion
+        lines += (("point", replay.point),)
+    if not replay.is_confirmed:
+        lines += labelled("not checked", [check.detail for check in replay.checks if not check.has_passed])
+    return lines
 
 
 def _file_lines(plan: Plan) -> Lines:
@@ -316,7 +321,7 @@ def _outage_lines(plan: Plan) -> Lines:
         parts.append("no reboot, but every container on the workers restarts")
     elif plan.snapshot and not reboots_workers(plan):
         parts.append("no reboot")
-    parts.append(f"the run takes {total}")
+    parts.append(f"about {total} in all")
     return (("outage", "; ".join(parts)),)
 
 
