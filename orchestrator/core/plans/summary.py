@@ -147,8 +147,8 @@ def describe_data_loss(
         return (text,)
     if replay and newest <= replay.end_revision:  # no member knows more than the WAL
         if replay.end_note:
-            text = f"everything written after revision {replay.revision}; the WAL may be incomplete"
-            return (f"{text}, so the amount is unknown", *describe_left_out(replay))
+            text = f"everything written after revision {replay.revision}; the full amount is unknown"
+            return (text, *describe_left_out(replay))
         return tuple(describe_left_out(replay))
     if replay and replay.end_note:
         return (_describe_later_writes(snapshot, facts_by_host, newest), replay.end_note)

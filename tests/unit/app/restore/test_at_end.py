@@ -98,7 +98,7 @@ def test_runbook_names_the_way_to_save_the_writes():
             {"end_note": "a gap"},
             False,
             [
-                f"everything written after revision {REVISION}; the WAL may be incomplete, so the amount is unknown",
+                f"everything written after revision {REVISION}; the full amount is unknown",
                 "a gap",
             ],
         ),
