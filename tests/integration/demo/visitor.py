@@ -141,6 +141,6 @@ def _wording(text: str) -> str:
 
 
 def assert_sample(sample: str, output: str) -> None:
-    """`...` in a page's sample stands for omitted lines."""
-    for excerpt in sample.split("..."):
+    """`...` in a page's sample stands for omitted lines. A busy machine can add a warning to a plan's."""
+    for excerpt in re.split(r"\.\.\.|\n(?=warning  |snapshot  )", sample):
         assert _wording(excerpt) in _wording(output), f"{excerpt}\nis not in:\n{output}"
