@@ -56,17 +56,16 @@ def print_plan(console: Console, preview: render.PlanPreview) -> None:
         _print_details(console, preview, shows_steps=shows_steps)
     if shows_all:
         _print_changes(console, preview)
+    warnings = () if shows_details else warning_lines(plan)  # the details have all findings
     notes = [("wrote", preview.runbook)] if preview.runbook else []
     if shows_details or shows_all:
         console.print()
     else:
-        notes.append(("more", describe_folded(plan)))
+        notes.append(("more", describe_folded(plan, len(warnings))))
     lines = summary_lines(plan, shows_all=shows_all, now_utc=preview.now_utc, notes=tuple(notes))
-    if not shows_details:
-        lines = (*warning_lines(plan), *lines)
     print_text(console, plan_headline(plan, preview.now_utc), style="bold")
     console.print()
-    print_pairs(console, lines, _LABEL_STYLES)
+    print_pairs(console, (*warnings, *lines), _LABEL_STYLES)
     _print_commands_to_run(console, preview)
 
 

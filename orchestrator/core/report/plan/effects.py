@@ -32,7 +32,7 @@ _DATA_LOSSES = (
     EffectKind.EMPTY_DISK,
     EffectKind.DISK_ORPHANED,
 )
-"""No rollback undoes these, so the summary names more of their objects."""
+"""No rollback undoes these, so the summary describes and names more of them."""
 
 
 def application_lines(plan: Plan, *, shows_all: bool) -> Lines:
@@ -87,9 +87,11 @@ def describe_worst(effects: Sequence[Effect], remark: str = "") -> list[str]:
     if len(effects) <= MAX_FULL_EFFECTS:
         return describe_effects(effects, remark)
     lines = []
-    for first, *others in _group_alike(effect for effect in effects if effect.kind not in _DISRUPTIONS):
-        (line,) = describe_effects([first], remark)
-        lines.append(f"{line}; likewise {_name_others(others)}" if others else line)
+    for group in _group_alike(effect for effect in effects if effect.kind not in _DISRUPTIONS):
+        count = MAX_FULL_EFFECTS if group[0].kind in _DATA_LOSSES else 1
+        lines += describe_effects(group[:count], remark)
+        if others := group[count:]:
+            lines[-1] += f"; likewise {_name_others(others)}"
     if disruptions := [effect for effect in effects if effect.kind in _DISRUPTIONS]:
         lines.append(_describe_disruptions(disruptions))
     return lines

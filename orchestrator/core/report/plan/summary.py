@@ -69,10 +69,12 @@ def has_usual_phases(plan: Plan) -> bool:
     return plan.kind.restarts_cluster and not undoes_put_back(plan)
 
 
-def describe_folded(plan: Plan) -> str:
+def describe_folded(plan: Plan, warning_count: int) -> str:
+    """Say where the rest is. Many warnings make a plan longer than the terminal, which then hides the first of them."""
+    text = "-v shows the phases"
     if plan.cost and not plan.is_undo:
-        return "-v shows the phases and all effects, and `plan --diff` every object"
-    return "-v shows the phases"
+        text = "-v shows all phases and effects, `plan --diff` all objects"
+    return f"{warning_count} warnings are above; {text}" if warning_count > 1 else text
 
 
 # --- The headline ---------------------------------------------------------------------------------------

@@ -81,7 +81,7 @@ def ordinary_plan(workloads, *, has_quorum):
     plan = builders.plan(
         builders.inventory(restart=Restart.SERVICES),
         builders.masters(quorum=has_quorum),
-        overrides=frozenset(["quorum-healthy"]),
+        overrides=frozenset(["quorum-healthy"] if has_quorum else []),
         bump=Bump(amount=10**9, revision=10**9 + builders.REVISION, hash_kv=1),
     )
     findings = [finding for finding in plan.findings if finding.name != Check.OTHER_CLUSTER]
