@@ -386,7 +386,8 @@ class Coordinator:
             error = self._with_late_advice(
                 step_failure_error(phase.name, failed, self.plan.run), phase, late_candidates
             )
-            error.tasks = restart_tasks(self.plan, phase, [result.step.host for result in failed if result.has_exited])
+            exited = [result.step.host for result in failed if result.has_exited]
+            error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, exited)]
             if steps_are_stuck(self.plan, phase, failed):
                 raise with_way_past_steps(error, self.plan, phase, failed, self._late_masters.hosts)
             raise error
@@ -471,7 +472,7 @@ class Coordinator:
             error = self._with_late_advice(
                 barrier_error(phase.name, verdict, self.plan.run), phase, verdict.unreachable
             )
-            error.tasks = restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict))
+            error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict))]
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_fallback(error, self.plan, phase.name) if is_stuck else error
         self._recorder.barrier_passed(phase, verdict)

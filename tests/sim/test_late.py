@@ -111,7 +111,7 @@ def test_only_unreachable_master_is_suggested_for_without() -> None:
 
 def test_halted_run_suggests_resume_late() -> None:
     scenario, _ = serving_after({first_call("start.services", INVENTORY): Fault(FaultKind.FULL)}, INVENTORY)
-    assert "resume --late master-1" in str(scenario.sessions[0].error)
+    assert scenario.sessions[0].error.tasks[0].step.options == {"late": ["master-1"]}
 
 
 def test_resume_late_continues_without_late_master() -> None:

@@ -12,8 +12,8 @@ from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import RecordsByHost, all_records
 from orchestrator.core.runs.phases import last_started_phase
 from orchestrator.core.runs.progress import PriorResult, evaluate_past, suggest_resume
-from orchestrator.core.text import with_advice
-from orchestrator.errors import HaltedError, OrchestratorError, UnreachableError
+from orchestrator.core.text import join_names, with_advice
+from orchestrator.errors import HaltedError, OrchestratorError, Task, UnreachableError
 
 RELEASE_STEPS = (StepName.RELEASE_CLAIM, StepName.RELEASE_HOST)
 """The names of the last step on a master: one for a normal run, and one for a run that undoes another run."""
@@ -140,10 +140,13 @@ def with_late_advice(
     """
     if not late or not may_continue_without(plan, late) or not isinstance(error, HaltedError | UnreachableError):
         return error
-    options = " ".join(f"--late {host}" for host in sorted(late))
-    advice = f"with `resume {options}` the other masters continue without it for now"
-    next_step = suggest_resume(plan.run, late=sorted(late)) if is_resumed else error.next_step
-    return type(error)(with_advice(error.message, advice), next_step)
+    advice = "with --late the other masters continue without it for now"
+    without_them = suggest_resume(plan.run, late=sorted(late))
+    advised = type(error)(with_advice(error.message, advice), without_them if is_resumed else error.next_step)
+    advised.tasks = error.tasks
+    if not is_resumed:
+        advised.tasks = [Task(f"If {join_names(sorted(late))} will stay down for a while:", without_them), *error.tasks]
+    return advised
 
 
 def late_refusal_reason(plan: Plan, records: RecordsByHost, late: Collection[str]) -> str:

@@ -19,7 +19,7 @@ from orchestrator.core.model.plan import Order, Phase, Plan, Push, Query, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
 from orchestrator.core.runs.markers import RecordsByHost, all_records, begun, was_killed
 from orchestrator.core.runs.result import StepResult
-from orchestrator.core.text import MAX_LISTED, group_reasons, one_per_line, truncate_list, with_advice
+from orchestrator.core.text import MAX_LISTED, agree, group_reasons, one_per_line, truncate_list, with_advice
 from orchestrator.core.timeouts import SLOW_HOST_ADVICE, STAGGER_S
 from orchestrator.errors import (
     Change,
@@ -27,6 +27,7 @@ from orchestrator.errors import (
     LockedError,
     NextStep,
     OrchestratorError,
+    Task,
     UnreachableError,
     UnverifiedError,
     suggest_command,
@@ -236,12 +237,25 @@ def _halted_error(
     phase: PhaseName, text: str, run: str, unreachable: Sequence[str], slow: Sequence[str]
 ) -> HaltedError:
     """Return the error for a run that can be resumed, with advice on slow and unreachable hosts."""
-    flags = " ".join(f"--without {host}" for host in dict.fromkeys(unreachable) if host not in slow)
+    silent = [host for host in dict.fromkeys(unreachable) if host not in slow]
     if slow:
         text = with_advice(text, SLOW_HOST_ADVICE)
-    if flags and phase is not PhaseName.RELEASE:
-        text = with_advice(text, f"`resume` continues when all hosts respond; if one is lost for good, add {flags}")
-    return HaltedError(text, suggest_resume(run))
+    if not silent or phase is PhaseName.RELEASE:
+        return HaltedError(text, suggest_resume(run))
+    flags = " ".join(f"--without {host}" for host in silent)
+    text = with_advice(text, f"`resume` continues when all hosts respond; if one is lost for good, add {flags}")
+    error = HaltedError(text, suggest_resume(run))
+    error.tasks = _tasks_if_lost(run, silent)
+    return error
+
+
+def _tasks_if_lost(run: str, hosts: Sequence[str], absent: Sequence[str] = ()) -> list[Task]:
+    """Return the command that gives up these hosts, as an alternative to `next:`. ``absent`` are given up already."""
+    hosts = hosts[:MAX_LISTED]
+    if not hosts:
+        return []
+    condition = f"Only if {', '.join(hosts)} {agree(len(hosts), 'is', 'are all')} lost for good:"
+    return [Task(condition, suggest_resume(run, without=[*absent, *hosts]))]
 
 
 def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resumed: bool) -> HaltedError:
@@ -262,7 +276,10 @@ def worker_failure_error(failures: Sequence[StepResult], plan: Plan, *, is_resum
     skipped = [host.name for host in plan.inventory.skipped]
     if is_resumed:
         skipped += [result.step.host for result in failed if result.answer is ProbeAnswer.UNKNOWN]
-    return HaltedError(text, suggest_resume(plan.run, without=skipped))
+    error = HaltedError(text, suggest_resume(plan.run, without=skipped))
+    undecided = [result.step.host for result in maybe_gone if result.step.host not in skipped]
+    error.tasks = _tasks_if_lost(plan.run, undecided, skipped)
+    return error
 
 
 def suggest_resume(run: str, **options: Change) -> NextStep:
