@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import takewhile
 from typing import Any
 
 import typer
@@ -15,9 +16,12 @@ from harness.command_tree import commands
 from orchestrator.cli.choices import Choices, read_choices, render
 from orchestrator.errors import Render
 
-_LABELLED = re.compile(r"^ *(?:next:|or:|to undo:?|rollback|finish) +(orchestrator .*)$", re.MULTILINE)
-_UNLABELLED = re.compile(r"^ +(orchestrator (?:recover|plan) -.*|orchestrator recover .*)$", re.MULTILINE)
-_IN_JSON = re.compile(r'^ *"next": ("orchestrator .*"),?$', re.MULTILINE)
+_NEXT = re.compile(r"^ *(?:next:|or:|to undo:?|rollback|finish) +(orchestrator .*)$", re.MULTILINE)
+_NEXT_IN_JSON = re.compile(r'^ *"next": ("orchestrator .*"),?$', re.MULTILINE)
+_JSON_STRING = r'"(?:[^"\\\n]|\\["\\/bfnrtu])*+"'
+_IN_JSON = re.compile(rf"^ *(?:{_JSON_STRING}: )?({_JSON_STRING}),?$", re.MULTILINE)
+_PROGRAM = re.compile(r"(?<![^\s`])orchestrator (?=[a-z])")
+_OPERATORS = ("&&", "||", "|", ";")
 _LASTING_CODES = (3, 5, 12, 64)
 _PASSING_REFUSALS = re.compile(r"follow the steps above|cannot query (?!http|systemd)|since its plan was shown")
 """The errors with such a code whose cause may pass by itself."""
@@ -80,23 +84,50 @@ def render_after(line: str = "check -i prod-1.yml") -> Render:
     return lambda step: render(step, choices_of(line))
 
 
+def commands_in(text: str) -> list[tuple[str, ...]]:
+    """Return the arguments of each orchestrator command on a screen or in JSON, also inside a sentence or a chain.
+
+    A command's bare name only mentions it. So do the comments of the files that a plan shows.
+    """
+    unquoted = _IN_JSON.sub(lambda match: str(json.loads(match[1])), text)
+    found = []
+    for line in unquoted.splitlines():
+        for match in _PROGRAM.finditer(line.partition("# ")[0]):
+            rest = line[match.end() :]
+            if line[: match.start()].endswith("`"):
+                rest = rest.partition("`")[0].removesuffix("\\")
+            is_command = re.split(r"[^a-z-]", rest)[0] in {name.split()[0] for name in all_commands()}
+            if is_command and rest not in all_commands():
+                found.append(_words_of_first_command(rest))
+    return list(dict.fromkeys(found))
+
+
+def _words_of_first_command(line: str) -> tuple[str, ...]:
+    lexer = shlex.shlex(line, posix=True, punctuation_chars="&|;")
+    lexer.whitespace_split = True
+    lexer.commenters = ""
+    return tuple(takewhile(lambda word: word not in _OPERATORS, lexer))
+
+
 def assert_next_steps(typed: Sequence[object], code: int, out: str, err: str = "") -> None:
     """Assert that each orchestrator command in the output of ``typed`` can run, and is not a hopeless repetition."""
-    if "--help" in typed or "-h" in typed:
+    if "--help" in typed or "-h" in typed or "schema" in typed[:1]:
         return
     text = f"{out}\n{err}"
-    for line in {*_LABELLED.findall(text), *_UNLABELLED.findall(text), *map(json.loads, _IN_JSON.findall(text))}:
-        is_lasting = code in _LASTING_CODES and not _PASSING_REFUSALS.search(text)
-        if line.startswith("orchestrator check") and "Power on or reconnect" in text:
-            parse(tuple(shlex.split(line)[1:]))  # the operator acts first, so this is no mere repetition
-            continue
+    next_lines = {*_NEXT.findall(text), *map(json.loads, _NEXT_IN_JSON.findall(text))}
+    next_commands = {tuple(shlex.split(line)[1:]) for line in next_lines}
+    is_lasting = code in _LASTING_CODES and not _PASSING_REFUSALS.search(text)
+    for words in (*next_commands, *commands_in(text)):
+        # Before any other command, the operator acts or decides, so it is no mere repetition.
+        is_next = words in next_commands and not (words[0] == "check" and "Power on or reconnect" in text)
         try:
-            _assert_can_run(tuple(shlex.split(line)[1:]), tuple(map(str, typed)), is_lasting=is_lasting)
+            _assert_can_run(words, tuple(map(str, typed)), is_next=is_next, is_lasting=is_lasting)
         except Exception as error:
+            line = shlex.join(("orchestrator", *words))
             raise AssertionError(f"{shlex.join(map(str, typed))} suggests `{line}`: {error}\n{err}") from error
 
 
-def _assert_can_run(words: tuple[str, ...], typed: tuple[str, ...], *, is_lasting: bool) -> None:
+def _assert_can_run(words: tuple[str, ...], typed: tuple[str, ...], *, is_next: bool, is_lasting: bool) -> None:
     if words[-1] == "--help":
         assert " ".join(words[:-1]) in ("", "snapshot", *all_commands()), "there is no such command"
         return
@@ -109,5 +140,5 @@ def _assert_can_run(words: tuple[str, ...], typed: tuple[str, ...], *, is_lastin
     lacking = (needed & cause.given.keys() & suggested.accepted) - suggested.given.keys()
     assert not lacking, f"it lacks {lacking}"
     confirms = "confirm" in suggested.given.keys() - cause.given.keys()
-    if (is_lasting or cause.command == "check") and not confirms:
+    if is_next and (is_lasting or cause.command == "check") and not confirms:
         assert suggested.essentials != cause.essentials, "it would end the same way again"

@@ -97,7 +97,7 @@ def schedule(
         _check_directory(folder)
     unit = parse_unit(on_failure) if on_failure else ""
     if verify and encrypt_to:
-        raise UsageError("--verify: masters cannot read encrypted backups; use `orchestrator fleet verify --identity`")
+        raise UsageError("--verify: masters cannot read encrypted backups; use `fleet verify --identity FILE`")
     if with_secrets and not encrypt_to:
         raise UsageError("--with-secrets stores every key of the cluster: specify a public key with --encrypt-to")
     refuse_contradiction(encrypt_to, unencrypted)

@@ -67,7 +67,7 @@ class SchedulePlanner:
             {"files": files},
             done_if=probe_one(master, done),
             rerunnable=True,
-            undo="orchestrator backup schedule --remove",
+            undo="run `backup schedule --remove`",
         )
 
 

@@ -37,6 +37,13 @@ PRINTED_BY = {
     "core/report/changes/": ("changes",),
 }
 """The commands whose results have the texts of these modules. An error is completed when it is printed."""
+FRAGMENTS = {
+    "app/salvage/search.py": "the option that selects other data, to add to the typed command",
+    "core/diagnosis/wording.py": "the operator must first find the snapshot",
+    "core/report/runs/result.py": "it is the run's `next:` once nothing else is left",
+    "core/runs/api_access.py": "an override, which the second failure prints whole",
+}
+"""The modules that may name a command with a value, and why."""
 
 
 def spellings(command: str) -> set[str]:
@@ -67,6 +74,12 @@ def test_a_named_command_takes_its_options() -> None:
     assert len(named) > 40
     for place, match in named:
         assert set(OPTION.findall(match[2])) <= spellings(match[1]), f"{place}: {match[0]}"
+
+
+def test_a_sentence_has_no_command_that_looks_whole_but_lacks_the_inventory() -> None:
+    """A value that is filled in invites a paste. Such a command belongs in a `NextStep`, which `cli` completes."""
+    filled_in = rf"`({COMMAND}) [^`\n]*{{[^`\n]*`"
+    assert set(modules_with(filled_in)) <= FRAGMENTS.keys()
 
 
 def test_a_result_advises_only_options_of_the_commands_that_print_it() -> None:

@@ -167,6 +167,24 @@ def test_bad_suggestion_fails_a_test(line, fault):
         assert_next_steps(["restore", "a.db", "-i", "c.yml", "--identity", "k", "-q"], 3, f"next: orchestrator {line}")
 
 
+@pytest.mark.parametrize(
+    "screen",
+    [
+        "error: then `orchestrator resume r1` checks again",
+        "press Ctrl-C twice, then run orchestrator resume r1",
+        "if you trust it: orchestrator resume r1",
+        "next: ssh host true && orchestrator resume r1",
+        "  orchestrator resume r1 && echo -i c.yml",
+        '  "choices": {\n    "first": "orchestrator resume r1"\n  }',
+    ],
+)
+def test_bad_command_fails_a_test_wherever_it_stands(screen):
+    typed = ["restore", "a.db", "-i", "c.yml"]
+    assert_next_steps(typed, 10, screen.replace("resume r1", "resume r1 -i c.yml"))
+    with pytest.raises(AssertionError, match="lacks"):
+        assert_next_steps(typed, 10, screen)
+
+
 def test_next_steps_are_built_only_by_factories():
     assert set(modules_with(r"NextStep\(")) <= {"errors.py"}
 
