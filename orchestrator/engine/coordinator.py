@@ -330,7 +330,7 @@ class Coordinator:
         self._raise_if_stop_requested()
         self._log("phase", phase=phase.name)
         self.reporter.phase(phase.name, phase.title, tuple(dict.fromkeys(step.host for step in phase.steps)))
-        if phase.note:
+        if phase.note and phase.all_steps:  # the plan has said why a phase does nothing
             self.reporter.note(phase.note)
         if phase.requires and self._runner.must_recheck:
             verdict = await self._prober.run_once(phase.requires)
