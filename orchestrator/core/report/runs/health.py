@@ -1,7 +1,7 @@
 """Sentences about whether the applications are ready after a restore or a rollback."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
 from orchestrator.core.report.output import Lines
@@ -11,6 +11,7 @@ from orchestrator.core.text import (
     agree,
     format_duration,
     join_names,
+    name_first,
     pluralize,
     printable,
     shell_line,
@@ -21,6 +22,7 @@ from orchestrator.errors import NextStep, UnverifiedError, suggest_external
 NOT_READY_LABEL = "not ready"
 WEBHOOK_LABEL = "webhook"
 UNCONFIRMED_LABEL = "unconfirmed"
+_BRIEF_UNCONFIRMED = 2
 _UNCONFIRMED = "the applications' health could not be confirmed"
 
 
@@ -47,9 +49,14 @@ def _subject(workload: MissingWorkload) -> str:
     return f"{workload.kind} {workload.namespace}/{workload.name}"
 
 
-def listed_workloads(health: ApplicationHealth) -> set[str]:
+def listed_workloads(health: ApplicationHealth, *, is_verbose: bool) -> set[str]:
     """Return the workloads that have a line in `health_lines`, as `KIND NAMESPACE/NAME`."""
-    return set(map(_subject, (*health.unconfirmed[:MAX_LISTED], *health.not_back[:MAX_LISTED])))
+    return set(map(_subject, (*_shown_unconfirmed(health, is_verbose=is_verbose), *health.not_back[:MAX_LISTED])))
+
+
+def _shown_unconfirmed(health: ApplicationHealth, *, is_verbose: bool) -> Sequence[MissingWorkload]:
+    """Return few by default, because every reverted ConfigMap can leave a workload unconfirmed."""
+    return health.unconfirmed[: MAX_LISTED if is_verbose else _BRIEF_UNCONFIRMED]
 
 
 def describe_workload(workload: MissingWorkload) -> str:
@@ -76,7 +83,10 @@ def health_lines(
     lines = []
     if health.total:
         lines.append(("applications", f"{describe_progress(health)}, after waiting {format_duration(health.waited_s)}"))
-    unconfirmed = (*truncate_list(health.unchecked), *truncate_list([describe(one) for one in health.unconfirmed]))
+    shown = _shown_unconfirmed(health, is_verbose=is_verbose)
+    unconfirmed = [*truncate_list(health.unchecked), *map(describe, shown)]
+    if others := [_subject(workload) for workload in health.unconfirmed[len(shown) :]]:
+        unconfirmed.append(f"also {name_first(others)}; the report says why")
     lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
     lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]

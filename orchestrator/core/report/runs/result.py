@@ -181,7 +181,8 @@ class CompletedRun(Summary, Suggesting):
         health = self.health or ApplicationHealth()
         effects = effects_by_subject(effects_to_check(self.plan))
         # A moved disk is either repaired by now, or has its commands.
-        listed = listed_workloads(health) | {moved.subject for moved in self.plan.moved_disks}
+        listed = listed_workloads(health, is_verbose=self.is_verbose)
+        listed |= {moved.subject for moved in self.plan.moved_disks}
         checks = check_lines(self.plan, listed, self.served, lists_all=lists_all)
         return (*checks, *health_lines(health, effects, is_verbose=self.is_verbose))
 

@@ -9,6 +9,7 @@ from harness.next_steps import render_after
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.templates import read_templates
+from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -23,6 +24,7 @@ from orchestrator.core.model.leaders import Leader, LeaderAction, SystemName
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.plan.summary import summary_lines, warning_lines
 from orchestrator.core.report.runbook.page import escape_markdown, runbook_markdown
+from orchestrator.core.report.runs.health import health_lines
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.errors import suggest_command
 from tests.support import builders
@@ -110,6 +112,16 @@ def test_lasting_suspensions_and_fences_are_never_cut(count, printed):
     for held in (*cron_jobs, *jobs, *leaders):
         assert held.name in shown
         assert held.name in result
+
+
+def test_unconfirmed_workloads_are_counted():
+    workload = MissingWorkload(
+        kind="Deployment", namespace="shop", name="web", expected=1, ready=1, reason="old Secret"
+    )
+
+    lines = health_lines(ApplicationHealth(unconfirmed=(workload,) * 300))
+
+    assert lines[3:] == (("unconfirmed", "also Deployment shop/web and 297 more; the report says why"),)
 
 
 def test_a_check_of_another_release_is_shown():
