@@ -133,7 +133,7 @@ class Coordinator:
     _relists: Relists = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
-    _advised_phases: set[PhaseName] = field(default_factory=set)
+    _advised_hosts: set[str] = field(default_factory=set)
 
     def __post_init__(self) -> None:
         self._prober = Prober(self.plan, self.remotes, self.clock, self.stop, self.hasher)
@@ -151,7 +151,9 @@ class Coordinator:
             hooks=self.hooks,
             transfers=self.transfers,
         )
-        self._runner = StepRunner(self._actions, self._prober, self._fence, self.clock, self.result, self._log)
+        self._runner = StepRunner(
+            self._actions, self._prober, self._fence, self.clock, self.result, self._log, self._advise_member_restart
+        )
         self._pod_steps = PodSteps(
             self.plan,
             self.remotes,
@@ -450,7 +452,7 @@ class Coordinator:
         began_s = self.clock.monotonic()
 
         def on_poll(interim: ProbeVerdict) -> None:
-            if self._is_resumed and self.clock.monotonic() - began_s >= EXIT_GRACE_S:
+            if self.clock.monotonic() - began_s >= EXIT_GRACE_S:
                 self._advise_restart(phase, interim)
             if interim.answer is ProbeAnswer.YES:
                 success_times_s.append(self.clock.monotonic())
@@ -477,11 +479,18 @@ class Coordinator:
             raise with_fallback(error, self.plan, phase.name) if is_stuck else error
         self._recorder.barrier_passed(phase, verdict)
 
+    def _advise_member_restart(self, verdict: ProbeVerdict) -> None:
+        if phase := self.plan.phase(PhaseName.START):
+            self._advise_restart(phase, verdict)
+
     def _advise_restart(self, phase: Phase, verdict: ProbeVerdict) -> None:
-        """Say once what ends the wait, if the operator has corrected a manifest before `resume`."""
-        for task in restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict)):
-            if task.step and phase.name not in self._advised_phases:
-                self._advised_phases.add(phase.name)
+        """Say once for each host what ends the wait, if the operator has corrected a manifest before `resume`."""
+        if not self._is_resumed:
+            return
+        hosts = set(hosts_that_do_not_start(phase, verdict)) - self._advised_hosts
+        self._advised_hosts |= hosts
+        for task in restart_tasks(self.plan, phase, hosts):
+            if task.step:
                 self.reporter.note(task.text)
                 self.reporter.note(ShellLine(self.render(task.step)))
 

@@ -46,6 +46,7 @@ class StepRunner:
         fence: This attempt's fencing state. It also has the markers that earlier attempts left.
         result: The result of the run, in which this class records when the outage began.
         log: Writes an event to the journal.
+        on_member_exit: Is called while a step waits for a member that has exited with a persistent error.
         must_recheck: Whether the hosts may have changed since they were last checked, because the run was resumed or
             paused. If so, the preconditions of steps are probed again.
         progress: The steps that this attempt has started or finished, by host, in the same form as the hosts' markers.
@@ -58,6 +59,7 @@ class StepRunner:
     clock: Clock
     result: RunResult
     log: Callable[..., None]
+    on_member_exit: Callable[[ProbeVerdict], None]
     must_recheck: bool = False
     progress: dict[str, list[ActionRecord]] = field(default_factory=dict)
     steps_with_output: set[str] = field(default_factory=set)
@@ -232,4 +234,6 @@ class StepRunner:
         return replace(result, is_repeat=was_refused or history in (PriorResult.DONE, PriorResult.FAILED))
 
     def _report_waiting(self, step: Step, verdict: ProbeVerdict) -> None:
+        if verdict.exits:
+            self.on_member_exit(verdict)
         self.actions.reporter.step(step.host, step.id, "waiting", "; ".join(dict.fromkeys(verdict.reasons.values())))

@@ -54,6 +54,7 @@ def story(code, *stops, **site_options):
 
     def register(begin):
         STORIES.append(pytest.param(begin, code, stops, site_options, id=f"{code}-{begin.__name__}"))
+        return begin
 
     return register
 
@@ -234,3 +235,16 @@ def test_pasting_leads_to_a_healthy_cluster(begin, code, stops, site_options):
         assert not [*check_host_released(host) for host in hosts]
 
     simulate(paste_until_done, **site_options)
+
+
+def test_resume_prints_the_restart_while_it_waits_for_a_corrected_member():
+    async def resume_too_early(site):
+        operator = Operator(site)
+        await site.back_up()
+        halted = await operator.paste(await restored_member_exits(site, operator))
+        restart, resume = halted.task_lines
+        assert restart not in site.notes
+        await operator.paste(resume)
+        assert site.notes.count(restart) == 1
+
+    simulate(resume_too_early)
