@@ -110,6 +110,8 @@ def refuse_unrunnable(loaded: LoadedRun) -> None:
 
 def refuse_undone(state: RunState) -> None:
     """Raise LockedError if another run has undone this run or has begun to undo it."""
+    if state.is_withdrawn:
+        raise LockedError(f"run {state.run} was withdrawn, because its plan was stale", suggest_command("check"))
     if state.undone_by:
         raise LockedError(
             f"run {state.run} was undone by run {state.undone_by}",

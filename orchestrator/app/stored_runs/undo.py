@@ -572,6 +572,9 @@ async def _fence(undo: PlannedUndo) -> None:
     for name, result in zip(masters, results, strict=True):
         if result.ok:
             continue
+        if result.fenced_by.endswith("-undone"):
+            problem = f"another run has undone run {run} since the plan was shown; nothing was changed"
+            raise NotConfirmedError(problem, suggest_command("check"), is_lasting=False)
         if result.fenced_by:
             raise LockedError(
                 f"{name}: attempt {result.fenced_by} has taken over run {run}",

@@ -72,10 +72,28 @@ class Visitor:
         assert code == "0", f"$ {command}\n{output}\nexit {code}"
         return output
 
-    def interrupt(self, command: str, phase: str) -> None:
-        """Start a run, and press Ctrl-C in one of its phases."""
+    def start(self, command: str) -> None:
+        """Type a command, and leave it at its prompt."""
         os.write(self.window, f"{command}\n".encode())
         self.read_until(_QUESTION)
+
+    def wait_for_file(self, directory: Path, pattern: str) -> None:
+        """Discard the output meanwhile, so that a full terminal does not block the command."""
+        deadline = time.monotonic() + WITHIN_S
+        while not any(directory.rglob(pattern)):
+            assert time.monotonic() < deadline, f"no {pattern} within {WITHIN_S} s"
+            if select.select([self.window], [], [], 0.1)[0]:
+                os.read(self.window, 65536)
+
+    def press_ctrl_c_twice(self) -> str:
+        os.write(self.window, b"\x03")
+        self._read_bytes("Ctrl-C again")
+        os.write(self.window, b"\x03")
+        return _screen(self._read_bytes(_PROMPT).rpartition(b"error")[2])
+
+    def interrupt(self, command: str, phase: str) -> None:
+        """Start a run, and press Ctrl-C in one of its phases."""
+        self.start(command)
         os.write(self.window, f"{self.cluster}\n".encode())
         self._read_bytes(rf"phase \d+/\d+.{{0,20}} {phase}")
         os.write(self.window, b"\x03")

@@ -1,0 +1,27 @@
+"""Run a command as if an upgrade removed the package and its libraries just before the run's first change."""
+
+import sys
+from pathlib import Path
+
+from orchestrator.app.runs.recheck import RunRecheck
+from orchestrator.cli.main import main
+
+PROJECT = Path(__file__).parents[3]
+INSTALLED = tuple(str(path) for path in (PROJECT / "orchestrator", PROJECT / "templates", sys.prefix, sys.base_prefix))
+finish = RunRecheck.finish
+
+
+def refuse(event, arguments):
+    if event == "open" and str(arguments[0]).startswith(INSTALLED):
+        print(f"not preloaded: {arguments[0]}", file=sys.__stderr__)
+        # RAISE
+
+
+async def finish_and_remove_package(recheck):
+    await finish(recheck)
+    sys.addaudithook(refuse)
+
+
+if __name__ == "__main__":
+    RunRecheck.finish = finish_and_remove_package
+    main()
