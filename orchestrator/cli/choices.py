@@ -58,6 +58,9 @@ class Choices:
         values = [*_texts(value) for value in self.options.values()]
         return not any(map(_PIPE.fullmatch, (*self.arguments, *values)))
 
+    def overrides(self, check: str) -> bool:
+        return check in _texts(self.options.get("override", ()))
+
     def shell_line(self) -> str:
         inventory = list(self._words("inventory"))
         others = [*self._words(name) for name in self.options if name != "inventory"]

@@ -42,6 +42,7 @@ def run_command[Request, Outcome](
     # the task with its result, which takes seconds for a large one.
     outcomes: list[Outcome] = []
     typed = typed_choices()
+    session.allows_logged_keys = typed.overrides("sudo-log")
     session.render = lambda step: render(step, typed, str(session.suggested_inventory or ""))
 
     async def work() -> None:

@@ -27,7 +27,7 @@ _GROUPS: dict[str, dict[str, tuple[str, ...]]] = {
     "rollback": {_COMMON: ("--inventory", "--dry-run", "--confirm"), **_RESTORE_GROUPS},
     "changes": {
         _COMMON: ("--inventory", "--since", "--namespace", "--deleted", "--diff"),
-        "Data to read": ("--wal", "--snapshot", "--identity", "--encryption-config"),
+        "Data to read": ("--wal", "--snapshot", "--identity", "--encryption-config", "--override"),
         "Output": ("--all", "--show-secrets", *_OUTPUT),
     },
     "recover": {
@@ -35,6 +35,12 @@ _GROUPS: dict[str, dict[str, tuple[str, ...]]] = {
         "Data to recover": ("--selector", "--undo", "--at", "--wal", "--identity", "--encryption-config"),
         "Conflicts and checks": ("--replace", "--keep-immutable", "--empty-volumes", "--override"),
         "Output": ("--output", "--show-secrets", *_OUTPUT),
+    },
+    "rehearse": {
+        _COMMON: ("--inventory", "--snapshot", "--on", "--api", "--report"),
+        "Programs to use": ("--etcd", "--kube-apiserver", "--image"),
+        "Keys": ("--identity", "--encryption-config", "--override"),
+        "Output": _OUTPUT,
     },
     "schedule": {
         _COMMON: ("--inventory", "--every", "--keep", "--dry-run", "--confirm"),

@@ -156,6 +156,16 @@ Unhashed = Annotated[
         autocompletion=complete.one_of("unhashed"),
     ),
 ]
+SudoLog = Annotated[  # `run_command` reads it, as it does for every `--override`
+    str,
+    typer.Option(
+        "--override",
+        metavar="sudo-log",
+        description="Read the masters' encryption keys even if sudo logs them.",
+        callback=choice_validator("sudo-log"),
+        autocompletion=complete.one_of("sudo-log"),
+    ),
+]
 EncryptionConfig = Annotated[
     str | None,
     typer.Option("--encryption-config", metavar="FILE", description="The API server's EncryptionConfiguration."),

@@ -29,7 +29,7 @@ lazy from orchestrator.core.changes.revisions import parse_range
 lazy from orchestrator.core.replay.point import deletion_points
 
 commands = typer.Typer()
-_OVERRIDES = ("being-deleted", "finish-deletion", "other-cluster", "unhashed", "unproven-value")
+_OVERRIDES = ("being-deleted", "finish-deletion", "other-cluster", "sudo-log", "unhashed", "unproven-value")
 
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:
@@ -91,6 +91,7 @@ def changes(
         typer.Option("--snapshot", metavar="LOCATION", description="Backup that supplies values older than the WAL."),
     ] = None,
     encryption_config: options.EncryptionConfig = None,
+    override: options.SudoLog = "",
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,

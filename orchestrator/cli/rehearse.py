@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from orchestrator.cli import options
+from orchestrator.cli.option_groups import GroupedOptionsCommand
 from orchestrator.core.option_values import DEFAULT_INVENTORY
 lazy from orchestrator.app.rehearsal.binaries import RehearsalBinaries
 lazy from orchestrator.app.rehearsal.command import RehearseRequest, rehearse_backup
@@ -16,7 +17,7 @@ lazy from orchestrator.cli.exit import run_command, show
 commands = typer.Typer()
 
 
-@commands.command()
+@commands.command(cls=GroupedOptionsCommand)
 def rehearse(
     place: options.SnapshotArgument = None,
     snapshot: options.SnapshotOption = None,
@@ -36,6 +37,7 @@ def rehearse(
         list[str] | None, typer.Option("--image", metavar="IMAGE", description="Extract the binaries from this image.")
     ] = None,
     encryption_config: options.EncryptionConfig = None,
+    override: options.SudoLog = "",
     report: Annotated[
         Path | None, typer.Option("--report", metavar="DIR", description="Write a report: HTML, Markdown, JSON.")
     ] = None,

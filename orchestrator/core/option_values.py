@@ -53,6 +53,7 @@ OVERRIDABLE = (
     "state-in-memory",
     "static-pod-port",
     "static-pod-twice",
+    "sudo-log",
     "superseded",
     "tools",
     "unhashed",

@@ -76,4 +76,5 @@ def test_documented_overrides_match_checks() -> None:
         name for name, _, call in finding_calls() if any(keyword.arg == "can_override" for keyword in call.keywords)
     }
     overridable.add(Check.FILES_DIFFER)  # it never blocks; its override makes `put-back` write more
+    overridable.add(Check.SUDO_LOG)  # nor does this; its override lets encryption keys pass
     assert listed == overridable | SNAPSHOT_READER_CHECKS == set(OVERRIDABLE)

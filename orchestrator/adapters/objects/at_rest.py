@@ -83,12 +83,14 @@ class EncryptionKeys:
 
     Attributes:
         source: Where the keys come from. Without keys, it is the reason or the remedy. Error messages quote it.
+        are_withheld: Whether the masters have keys, but sudo would have logged them.
         rules: The configuration's rules, if the keys come from one file.
     """
 
     keys: tuple[EncryptionKey, ...] = ()
     source: str = "pass the masters' configuration with --encryption-config"
     rules: tuple[EncryptionRule, ...] = ()
+    are_withheld: bool = False
 
     def decrypt(self, value: bytes, etcd_key: bytes) -> bytes:
         """Return the plaintext of an etcd value. An unencrypted value is returned unchanged. Raises ObjectError.

@@ -6,12 +6,13 @@ from typing import Any
 
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys
 from orchestrator.app.objects import reading
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.objects.blockers import check_not_being_deleted
 from orchestrator.core.objects.dependencies import DEPENDENCY_RESOURCES
 from orchestrator.core.objects.recovery import CRDS, NAMESPACES, VOLUMES, ObjectsByKey, RecoveryAction, RecoveryItem
 from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.core.objects.revert import ObjectToRevert
-from orchestrator.errors import UsageError
+from orchestrator.errors import RefusedError, UsageError, suggest_retry
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import NOT_SERVED, ObjectKey, api_resource
 from orchestrator.kubernetes.store import ObjectQuery, ObjectStore, StoredObject
@@ -134,6 +135,8 @@ class RecoverySource:
             is_selected = decoded.fault or matches(decoded.value["metadata"].get("labels") or {})
             if not is_selected or decoded.key.resource in NOT_SERVED - resources:
                 continue
+            if decoded.needs_key and self._keys and self._keys.are_withheld:
+                raise RefusedError(decoded.fault, suggest_retry(override=[Check.SUDO_LOG]))
             if decoded.fault or not api_resource(decoded.key.resource):
                 unreadable.append(
                     RecoveryItem(decoded.key, RecoveryAction.UNREADABLE, decoded.fault or "no known API serves it")

@@ -14,6 +14,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.app.session.encryption_keys import read_remote_keys
 from orchestrator.app.session.key_trial import EncryptedValues
+from orchestrator.app.session.sudo_log import WithheldKeysError
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.key_trial import UnreadableObject, check_stays_readable
 from orchestrator.core.checks.returning_files import (
@@ -71,7 +72,11 @@ async def check_replaced_files(
             what = f"etcd runs on {facts.volume.open_member}, but the other manifest would start it on other data"
             findings.append(block(Check.DATA_VOLUME, host, what, "use an archive from after the data was moved"))
         if facts.api.encryption in changed:
-            text = await read(host, facts.api.encryption)
+            try:
+                text = await read(host, facts.api.encryption)
+            except WithheldKeysError as error:
+                text = None
+                findings.append(_untried(host, error))
             after[host] = _with_encryption(facts, text)
             if text:
                 findings += await trial.check(host, text)
@@ -128,10 +133,14 @@ class _KeyTrial:
             unreadable_now: tuple[UnreadableObject, ...] = ()
             if unreadable and readers:
                 reader = self.before[host] if self.before[host] in readers else readers[0]
-                unreadable_now = values.unreadable_with(await self._keys_of(reader))
+                try:
+                    unreadable_now = values.unreadable_with(await self._keys_of(reader))
+                except WithheldKeysError as error:  # the future keys are known to fail, so that still blocks
+                    what = f"whether its current encryption keys decrypt more: {error.message}"
+                    untried = unchecked(Check.ENCRYPTION_KEY, host, what, "")
+                    return [untried, *check_stays_readable(host, (), unreadable)]
         except OrchestratorError as error:
-            what = f"whether its future encryption keys decrypt the current data: {error.message}"
-            return [unchecked(Check.ENCRYPTION_KEY, host, what, "keep a copy of the current keys")]
+            return [_untried(host, error)]
         return list(check_stays_readable(host, unreadable_now, unreadable))
 
     async def _keys_of(self, facts: HostFacts) -> EncryptionKeys:
@@ -159,6 +168,11 @@ class _KeyTrial:
         self.live_keys = contents.result().encryption_by_resource or None
         self._values = values
         return values
+
+
+def _untried(host: str, error: OrchestratorError) -> Finding:
+    what = f"whether its future encryption keys decrypt the current data: {error.message}"
+    return unchecked(Check.ENCRYPTION_KEY, host, what, "keep a copy of the current keys")
 
 
 def _keys_hash(facts: HostFacts) -> str | None:

@@ -3,12 +3,13 @@
 import asyncio
 from collections.abc import Mapping
 
+from orchestrator.app.put_back.choice import is_manifest
 from orchestrator.app.put_back.fit import check_replaced_files
 from orchestrator.app.put_back.units import refuse_running
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.session.sudo_log import require_unlogged, warn_of_sudo_log
 from orchestrator.core.backups.host_changes import parse_host_paths
 from orchestrator.core.backups.host_files import FileKind
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -51,7 +52,10 @@ async def check_undo_put_back(
     """Check the files that the put-back has set aside against the data, which may have been replaced since."""
 
     async def read_saved(host: str, path: str) -> str | None:
-        await warn_of_sudo_log(cluster, host)
+        if is_manifest(path, cluster.inventory.host(host).paths.manifests):
+            await warn_of_sudo_log(cluster, host)
+        else:
+            await require_unlogged(cluster, host)
         output = await cluster.query(host, query_script("recover/keys.sh", {"file": saved_path(path, undone.run)}))
         if output.failure:
             raise UnreachableError(f"{host}: cannot compare its files: {output.reason}", suggest_command("check"))

@@ -17,12 +17,12 @@ async def read_objects(cluster: Cluster, scan: SnapshotScan, resources: Iterable
     if not any(each.value.startswith(ENCRYPTED_PREFIX) for each in objects):
         return objects
     keys = await collect_master_keys(cluster)
-    return [each._replace(value=keys.decrypt(each.value, each.etcd_key)) for each in objects]
+    return [each._replace(value=keys.try_decrypt(each.value, each.etcd_key)) for each in objects]
 
 
 def decode_objects(objects: Iterable[StoredObject]) -> Iterator[dict[str, Any]]:
     schema = read_schema()
     for each in objects:
-        # An object that a KMS plugin has encrypted cannot be decoded. The checks report what they lack.
+        # An object whose key is unread, as with KMS, cannot be decoded. The checks report what they lack.
         with suppress(ObjectError):
             yield schema.decode(each.value).value

@@ -61,6 +61,7 @@ class Cluster:
             Unlike the connections, this is not shared with a copy, which may exclude other masters.
         started_s: When the command started, as a Unix time.
         archived_keys: The encryption configurations in the archive that this command has opened.
+        allows_logged_keys: Whether the operator lets encryption keys pass through a sudo that logs them.
         master_keys: The masters' encryption keys, once a restore has needed them.
         authorities: The CA bundles that the cluster is known to have or to have had, as PEM.
         present_authorities: The one reading of the masters' CAs, which all doubtful workers share.
@@ -88,6 +89,7 @@ class Cluster:
     inventory_path: str = ""
     render: Render = render_nothing
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
+    allows_logged_keys: bool = False
     master_keys: EncryptionKeys | None = field(default=None, repr=False)
     authorities: set[str] = field(default_factory=set, repr=False)
     present_authorities: asyncio.Task[str | None] | None = None

@@ -9,10 +9,10 @@ from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKeys, parse
 from orchestrator.adapters.user_file import read_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.sudo_log import may_log_output, warn_of_sudo_log
+from orchestrator.app.session.sudo_log import WithheldKeysError, require_unlogged
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.model.call import Script
-from orchestrator.core.text import group_reasons
+from orchestrator.core.text import group_reasons, hosts_by_cause
 from orchestrator.core.timeouts import API_REQUEST_S
 from orchestrator.errors import OrchestratorError, UsageError
 
@@ -33,14 +33,13 @@ async def read_remote_keys(cluster: Cluster, file: HostLocation) -> EncryptionKe
     await cluster.connect({file.host} & {host.name for host in cluster.inventory.workers})
     if file.host not in cluster.connections.hosts:
         raise UsageError(f"the inventory has no host {file.host}")
-    await warn_of_sudo_log(cluster, file.host)
+    await require_unlogged(cluster, file.host)
     return await _download_keys(cluster, file)
 
 
 async def read_unlogged_keys(cluster: Cluster, file: HostLocation) -> EncryptionKeys:
-    """Read keys that the operator has not asked for, and that must not leave a trace. Raises UsageError."""
-    if await may_log_output(cluster, file.host):
-        raise UsageError(f"sudo on {file.host} may log them")
+    """Read keys that the command can do without, unless sudo may log them. Raises UsageError."""
+    await require_unlogged(cluster, file.host, even_in_doubt=True)
     return await _download_keys(cluster, file)
 
 
@@ -66,14 +65,22 @@ async def collect_master_keys(cluster: Cluster, *, avoids_sudo_log: bool = False
             key_sets.append(parse_keys(configuration, "the archive"))
     faults = group_reasons(observation.reasons)
     read = read_unlogged_keys if avoids_sudo_log else read_remote_keys
+    withheld: dict[str, str] = {}
     for name, facts in observation.facts_by_host.items():
         if facts.api.encryption:
             try:
                 key_sets.append(await read(cluster, HostLocation(name, facts.api.encryption)))
+            except WithheldKeysError as error:
+                withheld[name] = error.message
             except UsageError as error:
                 faults.append(error.message)
     if keys := tuple(dict.fromkeys(key for key_set in key_sets for key in key_set.keys)):
         return EncryptionKeys(keys, "the masters' configuration")
+    if withheld:
+        reason = "; ".join(f"on {hosts}, {cause}" for cause, hosts in hosts_by_cause(withheld).items())
+        if not avoids_sudo_log:
+            cluster.reporter.note(f"warning: objects that are encrypted at rest stay unread: {reason}")
+        return EncryptionKeys(source=reason, are_withheld=True)
     reasons = "; ".join(faults) or "no master's API server has a key"
     return EncryptionKeys(source=f"{reasons}; pass the configuration with --encryption-config")
 

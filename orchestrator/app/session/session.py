@@ -40,6 +40,7 @@ class Session:
         workers_later: Whether to postpone connecting to the workers.
         needs_hosts: False for a command that connects only if its snapshot, WAL or keys are on a host.
         only_checks: True for `check`, which needs the hosts but never restores the snapshot.
+        allows_logged_keys: Whether the operator has typed `--override sudo-log`.
         cleanup: Ends with the session.
         connected: The cluster, once ``cluster`` has connected to it.
     """
@@ -58,6 +59,7 @@ class Session:
     workers_later: bool = False
     needs_hosts: bool = True
     only_checks: bool = False
+    allows_logged_keys: bool = False
     reporter: Reporter = field(default_factory=QuietReporter)
     cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
     connected: Cluster | None = None
@@ -110,6 +112,7 @@ class Session:
                     render=self.render,
                 )
             )
+            self.connected.allows_logged_keys = self.allows_logged_keys
         if needs:  # the command may have started without the workers
             await self.connected.connect({host.name for host in self.inventory.workers}.intersection(needs))
         await self.connected.wait_for_silent(needs)

@@ -1,10 +1,22 @@
-"""Warn before secrets pass through a sudo that logs them."""
+"""Respect a sudo that logs its output, which is the administrator's audit.
+
+Data that the operator asks for passes after a warning. Encryption keys pass only with `--override sudo-log`.
+"""
 
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.core.checks.sudo_log import check_sudo_log
+from orchestrator.core.checks.sudo_log import check_sudo_log, describe_withheld_keys
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.model.plan import Plan
+from orchestrator.errors import UsageError, suggest_retry
+
+_FIRST_FORMAT_THAT_ASKS = 19
+
+
+class WithheldKeysError(UsageError):
+    """Encryption keys were not read, because sudo would log them."""
 
 
 async def warn_of_sudo_log(cluster: Cluster, host: str) -> None:
@@ -22,10 +34,21 @@ async def warn_of_sudo_log(cluster: Cluster, host: str) -> None:
             cluster.reporter.note(f"warning: {host}: {finding.what}; {finding.remedy} [{finding.name}]")
 
 
-async def may_log_output(cluster: Cluster, host: str) -> bool:
-    """Return False only if sudo is known not to record what the host sends."""
-    output = await cluster.query(host, Script(file="observe/sudo.sh"))
-    if output.failure:
-        return True
-    streams = parse_sudo_logs(parse_facts(output.text))
-    return streams is None or "output" in streams
+async def require_unlogged(cluster: Cluster, host: str, *, even_in_doubt: bool = False) -> None:
+    """Call this before downloading encryption keys. Raises WithheldKeysError, or UsageError ``even_in_doubt``."""
+    if not cluster.allows_logged_keys:
+        output = await cluster.query(host, Script(file="observe/sudo.sh"))
+        streams = None if output.failure else parse_sudo_logs(parse_facts(output.text))
+        if streams is None and even_in_doubt:
+            raise UsageError(f"sudo on {host} may log them")
+        if streams is not None and "output" in streams:
+            raise WithheldKeysError(describe_withheld_keys(streams), suggest_retry(override=[Check.SUDO_LOG]))
+        if streams is not None:
+            return
+    await warn_of_sudo_log(cluster, host)
+
+
+def inherit_consent(cluster: Cluster, plan: Plan) -> None:
+    """Let a stored plan read the keys from which it was made. `apply` and `resume` have no `--override`."""
+    if Check.SUDO_LOG in plan.overrides or plan.format < _FIRST_FORMAT_THAT_ASKS:
+        cluster.allows_logged_keys = True

@@ -18,6 +18,7 @@ from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.old_workers import note_strangers, skip_departed
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import inherit_consent
 from orchestrator.app.stored_runs.extensions import extension_for
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.checks.bump import stale_bump_reason
@@ -68,6 +69,7 @@ class ApplyRequest:
 async def apply(request: ApplyRequest, session: Session) -> CompletedRun:
     cluster = await session.cluster()
     cluster.adopt(request.plan)
+    inherit_consent(cluster, request.plan)
     manifests = await planned_manifests(request.plan, session, request.options.identity)
     files = await planned_files(cluster, request.plan, request.options.identity)
     with cluster.assuming_files(files):

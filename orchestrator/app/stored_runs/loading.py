@@ -12,6 +12,7 @@ from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.old_workers import skip_departed
 from orchestrator.app.session.refusals import refuse_blocked
 from orchestrator.app.session.session import Session
+from orchestrator.app.session.sudo_log import inherit_consent
 from orchestrator.core.checks.cluster import check_left_out_masters
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.plans.trust import agreed_plan, credible_records, foreign_policy
@@ -81,6 +82,8 @@ async def load_run(cluster: Cluster, run: str | None, *, resumes: bool = False) 
     is_ours = not executed_plan_hashes(plan).isdisjoint(state.plan_hashes.values())
     if not is_ours:
         refuse_foreign(cluster, plan)
+    if resumes:
+        inherit_consent(cluster, plan)
 
     left_out = [host.name for host in plan.inventory.left_out]
     if not resumes:  # an undo has its own rule for a master that has left the inventory since

@@ -62,8 +62,8 @@ def check_replay_is_confirmed(snapshot: ParsedSnapshot) -> Iterator[Finding]:
     if snapshot.database.meta.transaction == UNCONFIRMED_TRANSACTION:
         what = "the snapshot was replayed, but no real etcd has confirmed it"
         remedy = (
-            f"use its base snapshot with `restore --at {snapshot.facts.revision}`, "
-            "or repeat `snapshot replay -i INVENTORY`, or `snapshot replay --etcd FILE`"
+            f"restore revision {snapshot.facts.revision} from its base snapshot with `restore --at`, "
+            "or repeat `snapshot replay` with an inventory, whose masters can confirm it"
         )
         yield block(Check.UNCONFIRMED_REPLAY, "", what, remedy)
 

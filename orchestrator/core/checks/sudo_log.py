@@ -7,7 +7,6 @@ from orchestrator.core.model.finding import Finding, unchecked, warn
 
 
 def check_sudo_log(host: str, streams: Sequence[str] | None) -> Iterator[Finding]:
-    """Suggest a tag, because a tag overrides every `Defaults` line."""
     if streams is None:
         yield unchecked(
             Check.SUDO_LOG,
@@ -16,11 +15,19 @@ def check_sudo_log(host: str, streams: Sequence[str] | None) -> Iterator[Finding
             "look for log_input and log_output in sudoers",
         )
     elif streams:
-        tags = " ".join(f"NOLOG_{stream.upper()}:" for stream in streams)
         yield warn(
             Check.SUDO_LOG,
             host,
             f"sudo logs its {' and '.join(streams)} here: transferred snapshots, Secrets and keys stay in sudo's log",
-            f"put `{tags}` before the command in this user's sudoers rule, "
-            "or delete that log later (by default in /var/log/sudo-io)",
+            f"{_end_logging(streams)}, or delete that log later (by default in /var/log/sudo-io)",
         )
+
+
+def describe_withheld_keys(streams: Sequence[str]) -> str:
+    return f"sudo would log the encryption keys: {_end_logging(streams)}, or accept that with --override sudo-log"
+
+
+def _end_logging(streams: Sequence[str]) -> str:
+    """Suggest a tag, because a tag overrides every `Defaults` line."""
+    tags = " ".join(f"NOLOG_{stream.upper()}:" for stream in streams)
+    return f"put `{tags}` before the command in this user's sudoers rule"

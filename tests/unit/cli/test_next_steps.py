@@ -40,6 +40,8 @@ def every_option(name, text):
     changes = {}
     for key, option in options_of(name).items():
         value = "3" if key in NUMBERS else VALIDATED.get(key, text)
+        if option.metavar == "sudo-log":  # the only name that this `--override` takes
+            value = option.metavar
         changes[key] = True if option.is_flag or option.count else value
     changes.pop("protect", None)  # no suggestion has it
     return changes

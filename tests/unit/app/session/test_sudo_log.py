@@ -1,11 +1,15 @@
 """A download warns if sudo keeps a copy of it."""
 
 import asyncio
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
 
+from harness.next_steps import choices_of
+from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.cli.exit import run_command
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.model.outcome import Output
 
@@ -40,3 +44,13 @@ def test_downloads_warn_once_per_host(listing, count):
     for _ in range(2):
         asyncio.run(warn_of_sudo_log(cluster, "master-1"))
     assert len(notes) == count
+
+
+@pytest.mark.parametrize("command", ["recover", "changes", "snapshot get a.db", "rehearse a.db", "put-back --from a"])
+def test_override_reaches_the_session_of_every_command_that_reads_keys(command, monkeypatch):
+    async def use_case(request, session):
+        return session.allows_logged_keys
+
+    for options, is_allowed in (("", False), ("--override sudo-log", True)):
+        monkeypatch.setattr("orchestrator.cli.exit.typed_choices", partial(choices_of, f"{command} -i c.yml {options}"))
+        assert run_command(use_case, None, Session(quiet=True)) == is_allowed

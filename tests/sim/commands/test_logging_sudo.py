@@ -1,0 +1,132 @@
+"""The masters' encryption keys pass through a sudo that logs its output only with `--override sudo-log`."""
+
+import pytest
+
+from harness.wal import base_buckets, open_buckets
+from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
+from orchestrator.app.put_back.fit import _KeyTrial
+from orchestrator.app.restore.commands import PreviewRequest, preview_restore
+from orchestrator.app.session.encryption_keys import KeySource
+from orchestrator.app.session.key_trial import EncryptedValues
+from orchestrator.core.checks import blockers
+from orchestrator.core.model.plan import parse_plan
+from orchestrator.errors import RefusedError
+from orchestrator.kubernetes.store import ObjectStore
+from tests.sim.commands.at_rest import configure_keys, encrypt_everything
+from tests.sim.commands.shop import begin_work, finish_work
+from tests.sim.commands.site import simulate
+from tests.sim.probes import PROBES
+from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
+from tests.support.facts_text import facts_text
+
+SECRET = b"/registry/secrets/shop/password"
+SECRET_JSON = b'{"apiVersion":"v1","kind":"Secret","metadata":{"name":"password","namespace":"shop"}}'
+ADVICE = "`NOLOG_OUTPUT:`"
+
+
+def with_sudo(site, rules="log_output"):
+    """Return the list of the hosts that send their keys."""
+    senders = []
+    print_keys = PROBES["recover/keys.sh"]
+
+    async def send_keys(world, host, call):
+        senders.append(host.name)
+        return await print_keys(world, host, call)
+
+    async def list_rules(world, host, call):
+        call.print_line(facts_text({"sudo_rules": rules}))
+        return 0
+
+    site.patch.setitem(PROBES, "recover/keys.sh", send_keys)
+    site.patch.setitem(PROBES, "observe/sudo.sh", list_rules)
+    return senders
+
+
+async def finish_a_job_after_the_backup(site):
+    encrypt_everything(site, "aescbc")
+    begin_work(site.shop)
+    await site.back_up()
+    await site.change(finish_work)
+
+
+def test_restore_goes_on_without_the_keys_and_says_what_that_costs():
+    async def story(site):
+        await finish_a_job_after_the_backup(site)
+        senders = with_sudo(site)
+
+        completed = await site.restore()
+
+        assert "left unprotected: Job shop/pay" in completed.error.message
+        assert any(ADVICE in finding.what and not finding.checked for finding in completed.plan.findings)
+        await site.undo()
+        assert not senders
+
+    simulate(story)
+
+
+def test_saved_plan_keeps_the_override():
+    async def plan(request, session):
+        session.connected.allows_logged_keys = True
+        return await preview_restore(request, session)
+
+    async def story(site):
+        await finish_a_job_after_the_backup(site)
+        with_sudo(site)
+        request = site._plan_request(overrides=["sudo-log"])
+        path = site.directory / "plan.json"
+        await site._run(plan, PreviewRequest(request, path))
+
+        assert (await site.apply(parse_plan(path.read_bytes()))).error is None
+        assert site.store.live.read("PersistentVolume", "newer")
+
+    simulate(story)
+
+
+def secret_snapshot():
+    return open_buckets(base_buckets([(SECRET, encrypt(SECRET, SECRET_JSON, OLD_KEY))]))
+
+
+async def recover_secret(_, session):
+    keys = await KeySource.open(None, session)
+    source = RecoverySource(ObjectStore(secret_snapshot().keys), keys.fetch)
+    return await source.select(RecoveryRequest(("secrets",), ("shop",)))
+
+
+def test_recover_refuses_if_it_needs_the_keys():
+    async def story(site):
+        configure_keys(site, rule(OLD_KEY))
+        senders = with_sudo(site)
+        with pytest.raises(RefusedError, match=ADVICE) as refusal:
+            await site._run(recover_secret, None)
+        assert refusal.value.next_step.options == {"override": ["sudo-log"]}
+        assert not senders
+
+    simulate(story)
+
+
+@pytest.mark.parametrize("rules", ["log_input", "unlisted"])
+def test_recover_reads_the_keys_unless_their_logging_is_certain(rules):
+    async def story(site):
+        configure_keys(site, rule(OLD_KEY))
+        with_sudo(site, rules)
+        assert (await site._run(recover_secret, None)).values
+
+    simulate(story)
+
+
+def test_put_back_still_refuses_keys_that_fail_on_the_data():
+    async def try_other_keys(_, session):
+        facts = (await session.connected.observe(["master-1"])).facts_by_host
+        values = EncryptedValues.of(secret_snapshot().keys, "/registry")
+        trial = _KeyTrial(session.connected, facts, facts, is_api_serving=True, _values=values)
+        return await trial.check("master-1", configuration(rule(NEW_KEY)))
+
+    async def story(site):
+        configure_keys(site, rule(OLD_KEY))
+        senders = with_sudo(site)
+        untried, *others = await site._run(try_other_keys, None)
+        assert ADVICE in untried.what
+        assert blockers(tuple(others))
+        assert not senders
+
+    simulate(story)
