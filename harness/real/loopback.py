@@ -84,6 +84,11 @@ class ControlPlane:
         _, api_server, _ = self._processes
         api_server.terminate()
 
+    def stop_controllers(self) -> None:
+        _, _, controllers = self._processes
+        controllers.terminate()
+        controllers.wait()
+
     @property
     def etcd_options(self) -> list[str]:
         client, peer = (f"http://127.0.0.1:{port}" for port in (self.etcd_port, self._peer_port))

@@ -1,7 +1,7 @@
 """Look after the moved disks during an attempt. Nothing here halts the run: the result reports what remains."""
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from orchestrator.app.runs.later_moves import correct_later_moves
 from orchestrator.app.runs.later_placement import LaterPlacement, keep_later_placement
@@ -9,6 +9,7 @@ from orchestrator.app.runs.later_work import keep_later_work
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.core.applications.carried import describe_carried
 from orchestrator.core.applications.later_work import LaterWork, describe_unknown_work
 from orchestrator.core.health.disks import ATTACHMENTS_PATH, read_attachment, still_open
 from orchestrator.core.health.lists import ListError
@@ -23,6 +24,7 @@ from orchestrator.core.report.plan.disks import describe_later_record
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.timeouts import QUERY_S
 from orchestrator.core.verification.api_queries import api_server_queries
+from orchestrator.errors import OrchestratorError
 from orchestrator.kubernetes.attachments import CsiDisk, new_attachment
 
 _POLL_S = 1.0
@@ -41,6 +43,7 @@ class RunDisks:
         self._plan = plan
         self._detached: set[str] = set()
         self._has_later_moves = False
+        self._placed: Sequence[str] = ()
         self.open = [moved for moved in plan.moved_disks if moved.is_open]
         self.attempt = attempt
         self.written: list[str] = []
@@ -56,6 +59,11 @@ class RunDisks:
         connected = {host.node for host in self._plan.inventory.hosts if host.name in self._cluster.remotes}
         return frozenset(moved.claim for moved in self.open if moved.stale or moved.unrecorded.keys() - connected)
 
+    def add_suspects(self, error: OrchestratorError) -> None:
+        """List what was carried over, if an API server cannot read it. Our decoder may have missed some damage."""
+        lines = describe_carried(error.message, (*self._plan.writes, *self.work.writes), self._placed)
+        error.message = "\n  ".join((error.message, *lines))
+
     async def add_later_moves(self, late: Collection[str]) -> None:
         if self._has_later_moves:
             return
@@ -66,6 +74,7 @@ class RunDisks:
             placed = LaterPlacement(doubt=placed.reason)
         self.absent_nodes.update(placed.absent_nodes)
         self.departed_nodes += placed.departed_nodes
+        self._placed = placed.written
         self.written += placed.written
         if placed.doubt:
             nodes = "a newer Node may be missing until you restart its kubelet"

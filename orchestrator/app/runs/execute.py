@@ -150,6 +150,8 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     disks = RunDisks(cluster, plan, new_attempt_name(attempt.number))
     try:
         completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
+        if completed.error:
+            disks.add_suspects(completed.error)
         completed = await _with_applications(cluster, completed, attempt.options, disks)
         completed = replace(completed, next_backup=await suggest_backup(cluster, plan, completed.result.up_at_s))
         completed = replace(completed, missing_schedule=await look_for_missing_schedule(cluster, plan))
@@ -157,6 +159,8 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         write_attempt_report(plan, cluster.clock)
         raise
     except (OrchestratorError, asyncio.CancelledError) as error:
+        if isinstance(error, HaltedError | UnverifiedError):
+            disks.add_suspects(error)
         path = write_attempt_report(plan, cluster.clock)
         if isinstance(error, OrchestratorError):
             error.details = str(path or "")

@@ -13,6 +13,7 @@ from orchestrator.core.hosts.trust import Trust
 from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError
 from tests.sim.commands.at_rest import KMS, configure_keys, encrypt_everything
+from tests.sim.commands.objects import DATABASE_BYTES
 from tests.sim.commands.shop import Shop, begin_work, finish_work, unix_time
 from tests.sim.commands.site import simulate
 from tests.sim.probes import PROBES
@@ -59,8 +60,14 @@ async def resume_on_another_laptop(site):
     return await site.resume()
 
 
-async def restore_without_etcd(site):
+async def restore_with_etcd_down(site):
+    site.facts["database_bytes"] = DATABASE_BYTES
     site.stop_etcd()
+    return await site.restore()
+
+
+async def restore_without_etcd(site):
+    site.destroy_etcd()
     return await site.restore()
 
 
@@ -68,7 +75,7 @@ async def roll_back(site):
     return await site.undo()
 
 
-COMMANDS = (restore, apply, resume_on_another_laptop, restore_without_etcd, roll_back)
+COMMANDS = (restore, apply, resume_on_another_laptop, restore_with_etcd_down, restore_without_etcd, roll_back)
 
 
 @dataclass(frozen=True)
@@ -85,7 +92,9 @@ class Story:
         changes = [Shop.move_disk, finish_work, join_node, roll_out]
         generator.shuffle(changes)
         command = COMMANDS[seed % len(COMMANDS)]
-        count = len(changes) if command is restore_without_etcd else generator.randint(0, len(changes))
+        count = generator.randint(0, len(changes))
+        if command in (restore_with_etcd_down, restore_without_etcd):
+            count = len(changes)
         early = [rescue_volume, *changes[:count]]
         if generator.random() < 0.5:
             early.append(promote_new_pod)
@@ -132,7 +141,7 @@ def decoded(objects):
     return {key.decode(): json.loads(version.value) for key, version in objects.items() if b"/leases/" not in key}
 
 
-@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(5, 60))])
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.full) for seed in range(6, 60))])
 def test_each_cipher_gives_the_result_of_the_plain_cluster(seed):
     story = Story.generate(seed)
 

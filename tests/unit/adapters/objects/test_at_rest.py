@@ -8,8 +8,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orchestrator.adapters.objects.at_rest import NO_KEYS, EncryptionKey, EncryptionKeys, parse_keys
+from orchestrator.core.hosts.encryption import shared_keys
 from orchestrator.errors import UsageError
 from orchestrator.kubernetes.fields import CBOR_PREFIX, ObjectError, read_cbor
+from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, decrypt, rule
 
 SECRET, PLAIN, PATH = b"k" * 32, b'{"kind":"Widget"}', b"/registry/example.com/widgets/a"
 STORED = b"k8s:enc:aesgcm:v1:one:" + bytes(12) + AESGCM(SECRET).encrypt(bytes(12), PLAIN, PATH)
@@ -70,3 +72,56 @@ def test_damaged_ciphertext_is_an_unreadable_object(provider, secret, data):
 def test_damaged_cbor_is_an_unreadable_object(data):
     with pytest.raises(ObjectError):
         read_cbor(CBOR_PREFIX + data)
+
+
+def keys_of(*rules):
+    return parse_keys(configuration(*rules).encode(), "keys.yml")
+
+
+@pytest.mark.parametrize(("provider", "nonce_bytes"), [("aescbc", 16), ("aesgcm", 12), ("secretbox", 24)])
+def test_a_nonce_repeats_only_with_its_key_path_and_plaintext(provider, nonce_bytes):
+    key = EncryptionKey(provider, "one", SECRET)
+    other_key = EncryptionKey(provider, "one", NEW_KEY)
+    value = key.seal(PLAIN, PATH)
+    others = [key.seal(PLAIN + b" ", PATH), key.seal(PLAIN, PATH + b"b"), other_key.seal(PLAIN, PATH)]
+    others.append(key.seal(PATH[-1:] + PLAIN, PATH[:-1]))
+
+    assert value == key.seal(PLAIN, PATH)
+    assert decrypt(PATH, value, SECRET) == PLAIN
+    assert len({each[: len(key.prefix) + nonce_bytes] for each in (value, *others)}) == 5
+
+
+OLD = rule(OLD_KEY, resource="*.*")
+NEW = rule(NEW_KEY, name="key2", resource="*.*")
+IDENTITY_FOR_JOBS = {"resources": ["jobs.batch"], "providers": [{"identity": {}}]}
+
+
+@pytest.mark.parametrize(
+    ("servers", "old_name", "secret"),
+    [
+        pytest.param([[NEW, OLD], [NEW, OLD]], "key1", OLD_KEY, id="the object's own key"),
+        pytest.param([[NEW, OLD], [OLD]], "key2", OLD_KEY, id="one server lacks the new key"),
+        pytest.param([[rule(OLD_KEY, NEW_KEY, resource="*.*")]], "key1", OLD_KEY, id="two keys of one name"),
+        pytest.param([[OLD], [rule(NEW_KEY, resource="*.*")]], "key1", None, id="replaced on one server"),
+        pytest.param([[OLD], []], "key1", None, id="one server does not encrypt"),
+        pytest.param([[OLD], [rule(OLD_KEY)]], "key1", None, id="one has it only for Secrets"),
+        pytest.param([[IDENTITY_FOR_JOBS, OLD]], "key1", None, id="a more specific rule"),
+    ],
+)
+def test_only_a_key_that_every_api_server_has_for_the_resource_encrypts(servers, old_name, secret):
+    allowed = shared_keys([keys_of(*rules).rules for rules in servers], "jobs")
+    known = keys_of(NEW, *(each for rules in servers for each in rules))
+    old_value = f"k8s:enc:aescbc:v1:{old_name}:".encode()
+
+    if secret is None:
+        with pytest.raises(ObjectError):
+            known.encrypt(PLAIN, PATH, old_value, allowed)
+    else:
+        assert decrypt(PATH, known.encrypt(PLAIN, PATH, old_value, allowed), secret) == PLAIN
+
+
+@pytest.mark.parametrize("name", ["2024-01-01T10:00:00Z", "007", "on"])
+def test_a_name_stays_text(name):
+    keys = parse_keys((FILE % b64encode(SECRET).decode()).replace("one", name).encode(), "keys.yml")
+
+    assert [key.name for key in keys.keys] == [name]
