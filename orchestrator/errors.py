@@ -185,7 +185,7 @@ class UsageError(OrchestratorError):
     is_lasting = True
 
 
-class MissingKeyError(UsageError):
+class MissingIdentityError(UsageError):
     """The file ``name`` is encrypted, and the operator has not specified a secret key."""
 
     def __init__(self, name: str) -> None:

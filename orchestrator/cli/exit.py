@@ -24,7 +24,7 @@ from orchestrator.core.report.error import ErrorDocument, error_json, with_error
 from orchestrator.core.report.output import Export, Result, Suggesting
 from orchestrator.core.text import ADVISED_OPTION, name_commands, printable
 from orchestrator.engine.stop import IMMEDIATE_EXIT, interruption_error, record_signal, was_run_interrupted
-from orchestrator.errors import MissingKeyError, OrchestratorError, suggest_command, suggest_retry
+from orchestrator.errors import MissingIdentityError, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
 lazy from orchestrator.app.runs.outage import record_down_components
 lazy from orchestrator.cli.key_prompt import restart_with_key
@@ -63,7 +63,7 @@ def run_command[Request, Outcome](
             asyncio.run(work())
         return outcomes[0]
     except OrchestratorError as error:
-        if isinstance(error, MissingKeyError) and typed.can_ask_for_key:
+        if isinstance(error, MissingIdentityError) and typed.can_ask_for_key:
             restart_with_key(printable(error.name), typed)
         fail(error, session.suggested_inventory)
     except KeyboardInterrupt, asyncio.CancelledError:

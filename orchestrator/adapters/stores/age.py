@@ -18,7 +18,7 @@ from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.user_file import FileTooLargeError, read_file
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import join_names
-from orchestrator.errors import MissingKeyError, UsageError, suggest_external
+from orchestrator.errors import MissingIdentityError, UsageError, suggest_external
 
 MAGIC_PREFIXES = (b"age-encryption.org/", b"-----BEGIN AGE ENCRYPTED FILE-----")
 """The first bytes of an encrypted file, in the binary and in the ASCII-armored format."""
@@ -101,7 +101,7 @@ def require_identity(typed: Path | None, name: str) -> Path:
         return typed.expanduser().absolute()
     if variable := os.environ.get(IDENTITY_FILE_VARIABLE):
         return Path(variable)
-    raise MissingKeyError(name)
+    raise MissingIdentityError(name)
 
 
 def decrypt(source: Path, target: Path, identity: Path, name: str) -> None:

@@ -9,7 +9,7 @@ from orchestrator.app.sources.pki_copies import NoCertificatesError
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block
-from orchestrator.errors import KEY_FILE, MissingKeyError, NextStep, RefusedError, UsageError, suggest_retry
+from orchestrator.errors import KEY_FILE, MissingIdentityError, NextStep, RefusedError, UsageError, suggest_retry
 
 
 async def try_rebuild(
@@ -25,7 +25,7 @@ async def try_rebuild(
     except NoCertificatesError as error:
         choices = [("only if ca.key is lost for good", error.new_pki)] if error.new_pki else []
         return (block(Check.REBUILD, "", error.problem, error.last_resort),), choices
-    except MissingKeyError as error:
+    except MissingIdentityError as error:
         return (block(Check.REBUILD, "", error.message, ""),), [("first", suggest_retry(identity=KEY_FILE))]
     except (RefusedError, UsageError) as error:
         return tuple(block(Check.REBUILD, "", line.strip(), "") for line in error.message.splitlines()), []
