@@ -19,17 +19,17 @@ _UNINDEXED = NOT_SERVED | {"events"}
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
 Encrypt = Callable[[bytes, bytes, bytes], bytes]
-"""A function of a plaintext, its etcd key, and the value that it replaces. Raises ``MissingKeyError``."""
+"""A function of a plaintext, its etcd key, and the value that it replaces. Raises ``EncryptionKeyError``."""
 Verify = Callable[[str, str, bytes], None]
 """A function of a kind, a name and a plaintext. Raises ``ObjectError`` if an API server could not decode that."""
 
 
-class MissingKeyError(ObjectError):
+class EncryptionKeyError(ObjectError):
     """An object is encrypted at rest, and cannot be edited."""
 
 
 def _cannot_encrypt(_plaintext: bytes, _etcd_key: bytes, _old_value: bytes) -> bytes:
-    raise MissingKeyError("the object is encrypted at rest")
+    raise EncryptionKeyError("the object is encrypted at rest")
 
 
 def kind_of(resource: str) -> str:

@@ -33,7 +33,7 @@ from orchestrator.kubernetes.fields import (
     ObjectError,
     encryption_key_name,
 )
-from orchestrator.kubernetes.outline_store import MissingKeyError
+from orchestrator.kubernetes.outline_store import EncryptionKeyError
 
 _BLOCK_BYTES = 16
 _GCM_NONCE_BYTES = 12
@@ -126,14 +126,14 @@ class EncryptionKeys:
             return value
 
     def encrypt(self, plaintext: bytes, etcd_key: bytes, old_value: bytes, allowed: Sequence[KeyFingerprint]) -> bytes:
-        """Use the key of ``old_value`` if that is allowed, or else the first allowed key. Raises MissingKeyError.
+        """Use the key of ``old_value`` if that is allowed, or else the first allowed key. Raises EncryptionKeyError.
 
         During a rotation, the other keys may be about to be removed.
         """
         by_identity = {(f"{key.provider} {key.name}", key.fingerprint): key for key in self.keys}
         usable = list(filter(None, (by_identity.get((each.key, each.fingerprint)) for each in allowed)))
         if not usable:
-            raise MissingKeyError("no key that every API server has could be read")
+            raise EncryptionKeyError("no key that every API server has could be read")
         key = next((key for key in usable if old_value.startswith(key.prefix)), usable[0])
         return key.seal(plaintext, etcd_key)
 

@@ -33,7 +33,7 @@ from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts, body_bytes
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.fields import ObjectError
-from orchestrator.kubernetes.outline_store import MissingKeyError, OutlineStore
+from orchestrator.kubernetes.outline_store import EncryptionKeyError, OutlineStore
 from orchestrator.ports import HostReadError
 
 
@@ -78,7 +78,7 @@ async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:
         amendment = await _repeat_amendment(await session.cluster(), plan, base)
     except NoRoomForDatabaseError as error:
         raise UsageError(f"the plan carries over live objects, but {error}") from error
-    except MissingKeyError as error:
+    except EncryptionKeyError as error:
         problem = "the plan edits objects that are encrypted at rest, and their key cannot be read from the masters"
         raise StaleCopyError(problem, suggest_command("abort", plan.run)) from error
     except (ResponseError, ObjectError) as error:

@@ -48,13 +48,13 @@ def _locked_changes(forecast_input: ForecastInput) -> Iterator[str]:
     """Yield what cannot even be read, as with KMS, but was written since the snapshot.
 
     A Job no longer changes once it has finished, so the snapshot's will run again. A deleted Job does not count,
-    because CronJobs delete finished ones all the time.
+    because CronJobs delete finished ones all the time. Nor does a Job in a rollback: the live one may be the older.
     """
     snapshot = forecast_input.snapshot
     live = forecast_input.live
     if live is None:
         return
-    if forecast_input.scope.protections:
+    if forecast_input.scope.protections and forecast_input.evidence.rolled_back is None:
         for name in _written_since(snapshot, live, "Job"):
             if snapshot.is_locked("Job", name):
                 yield f"Job {name}"

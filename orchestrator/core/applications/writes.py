@@ -9,7 +9,7 @@ from itertools import islice
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.fields import ENCRYPTED_PREFIX, ObjectError
-from orchestrator.kubernetes.outline_store import MissingKeyError, OutlineStore
+from orchestrator.kubernetes.outline_store import EncryptionKeyError, OutlineStore
 from orchestrator.kubernetes.outlines import VIEWS, Outline, Patch, as_document, as_mapping, patch_object, read_outline
 from orchestrator.kubernetes.parked_pods import parked_pod
 
@@ -70,7 +70,7 @@ def lacks_key(writes: Iterable[ProtectiveWrite], snapshot: OutlineStore, live: O
             if write.kind not in REMOVALS:
                 _old_plaintext(write, snapshot, live)
                 as_stored(b"", written_kind(write), write.name, snapshot, live if write.is_from_live else None)
-    except MissingKeyError:
+    except EncryptionKeyError:
         return True
     return False
 
@@ -102,7 +102,7 @@ def new_values(
 
 
 def as_stored(plaintext: bytes, kind: str, name: str, snapshot: OutlineStore, source: OutlineStore | None) -> bytes:
-    """Encrypt an edited object if it was encrypted, in the snapshot or in its live ``source``. Raises MissingKeyError.
+    """Encrypt an edited object that is encrypted in the snapshot or in its live ``source``. Raises EncryptionKeyError.
 
     Every edit passes through here, so no plaintext of an encrypted object reaches a host.
     """
@@ -114,7 +114,7 @@ def as_stored(plaintext: bytes, kind: str, name: str, snapshot: OutlineStore, so
         if version.startswith(ENCRYPTED_PREFIX):
             return snapshot.encrypt(plaintext, key, version)
     if not versions:  # an API server that encrypts this kind may be unable to read it in plaintext
-        with suppress(MissingKeyError):
+        with suppress(EncryptionKeyError):
             return snapshot.encrypt(plaintext, key, b"")
     return plaintext
 
@@ -125,7 +125,7 @@ def _old_plaintext(write: ProtectiveWrite, snapshot: OutlineStore, live: Outline
     plaintext = source.plain_value(written_kind(write), write.name)
     merges_locked_node = write.kind is WriteKind.CARRY_NODE and snapshot.is_locked("Node", write.name)
     if plaintext.startswith(ENCRYPTED_PREFIX) or merges_locked_node:
-        raise MissingKeyError("no available key decrypts the object")
+        raise EncryptionKeyError("no available key decrypts the object")
     return plaintext
 
 
