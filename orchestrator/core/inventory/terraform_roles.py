@@ -37,8 +37,11 @@ def read_outputs(values: Mapping[str, object]) -> HostLists:
         for name, hosts in host_lists(str(output), value):
             is_mixed = _may_have_all_hosts(name) and any(_role(host.role_hint) in _MASTER_ROLES for host in hosts)
             for listed in hosts:
-                role = (_role(listed.role_hint) or _role(name)) if is_mixed else None
-                lists.setdefault(f"{name}.{_PART_NAMES[role]}" if role else name, []).append(listed.host)
+                part = name
+                role = _role(listed.role_hint) or _role(name)
+                if is_mixed and role:
+                    part = f"{name}.{_PART_NAMES[role]}"
+                lists.setdefault(part, []).append(listed.host)
     return lists
 
 
@@ -112,8 +115,12 @@ def _counting(lists: HostLists) -> HostLists:
 def _candidates(lists: HostLists, *roles: str) -> list[str]:
     names = [name for name in lists if _role(name) in roles]
     # Beside addresses, short names are only the hosts' names.
-    beyond_names = [name for name in names if any("." in host.address or is_ip(host.address) for host in lists[name])]
+    beyond_names = [name for name in names if not _has_only_short_names(lists[name])]
     return beyond_names or names
+
+
+def _has_only_short_names(hosts: Iterable[DraftHost]) -> bool:
+    return not any("." in host.address or is_ip(host.address) for host in hosts)
 
 
 def _master_candidates(lists: HostLists) -> list[str]:
@@ -166,8 +173,9 @@ def _ask(problem: str, lists: HostLists, known: GroupChoice) -> UnknownMastersEr
 
 
 def _master_offers(lists: HostLists) -> list[tuple[str, ...]]:
-    names = _master_candidates(lists) or [name for name in lists if _role(name) is None]
-    return _series(names or [name for name in lists if _may_have_all_hosts(name)])
+    without_role = [name for name in lists if _role(name) is None]
+    general = list(filter(_may_have_all_hosts, lists))  # `nodes` may mean all hosts, but `workers` does not
+    return _series(_master_candidates(lists) or without_role or general)
 
 
 def _worker_offers(lists: HostLists, masters: Sequence[str]) -> list[tuple[str, ...]]:
