@@ -51,6 +51,10 @@ def find_hook_process(name: Path) -> HookProcess | None:
     return HookProcess(group, None if statuses else pid)
 
 
+def has_succeeded(name: Path) -> bool:
+    return _read_numbers(Path(f"{name}.exit")) == [0]
+
+
 def group_exists(group: int) -> bool:
     try:
         os.killpg(group, 0)

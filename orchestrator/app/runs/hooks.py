@@ -4,7 +4,7 @@ import os
 from dataclasses import replace
 from pathlib import Path
 
-from orchestrator.adapters.runs.hook_process import find_hook_process, recorded_hooks, supervised
+from orchestrator.adapters.runs.hook_process import find_hook_process, has_succeeded, recorded_hooks, supervised
 from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.history import RunState
 from orchestrator.app.session.cluster import Cluster
@@ -13,8 +13,8 @@ from orchestrator.app.session.refusals import describe_blockers
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import ActionOutcome
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionState
+from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.hooks import RunningHook, local_hook_step, local_variables, unended_attempt
 from orchestrator.engine.hooks import RunLocalHook
 from orchestrator.errors import RefusedError, suggest_command
@@ -54,15 +54,34 @@ def find_running_hook(plan: Plan, state: RunState) -> RunningHook | None:
         return hook
     step = local_hook_step(plan)
     attempt = unended_attempt(step, state.records) if step else None
-    if step is None or attempt is None:
-        return None
-    recorded = recorded_hooks(local_run_directory(plan.inventory.cluster, plan.run))
-    if any(name.name.startswith(f"{step.name}-{attempt}-") for name in recorded):
+    if step is None or attempt is None or _find_record(plan, step, attempt):
         return None
     assert isinstance(step.act, LocalHook)
     # A lock names the laptop that took it, which need not be the one that resumed the run.
     laptops = [lock.laptop for lock in state.run_locks.values() if lock.attempt.startswith(f"{attempt}-")]
     return RunningHook(step.act.argv, None, next(iter(laptops), ""))
+
+
+def has_succeeded_unseen(plan: Plan, state: RunState) -> bool:
+    """Return whether the hook has succeeded on this laptop, after the command that started it had exited."""
+    step = local_hook_step(plan)
+    attempt = unended_attempt(step, state.records) if step else None
+    name = _find_record(plan, step, attempt) if step and attempt else None
+    return name is not None and has_succeeded(name)
+
+
+def with_unseen_success(plan: Plan, state: RunState) -> RunState:
+    """Return the state with the marker that `resume` would write for such a hook."""
+    step = local_hook_step(plan)
+    if step is None or not has_succeeded_unseen(plan, state):
+        return state
+    success = ActionRecord(step.name, state.newest_attempt, ActionState.ENDED, 0)
+    return replace(state, records=state.records | {step.host: (*state.records.get(step.host, ()), success)})
+
+
+def _find_record(plan: Plan, step: Step, attempt: int) -> Path | None:
+    names = recorded_hooks(local_run_directory(plan.inventory.cluster, plan.run))
+    return next((name for name in names if name.name.startswith(f"{step.name}-{attempt}-")), None)
 
 
 def refuse_running_hook(

@@ -7,7 +7,14 @@ from orchestrator.app.runs.later_writes import empty_store, push_run_file, resto
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import list_live_directory, read_live_values
 from orchestrator.core.applications.jobs import cron_job_of
-from orchestrator.core.applications.later_work import LaterWork, changed_work, later_jobs, later_volumes
+from orchestrator.core.applications.later_work import (
+    LaterWork,
+    changed_work,
+    describe_unreserved,
+    later_bindings,
+    later_jobs,
+    later_volumes,
+)
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.applications.writes import new_values, written_kind
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -90,6 +97,12 @@ async def _write(
     volumes = later_volumes(plan, restored, recorded)
     writes: list[ProtectiveWrite] = []
     gaps = list(volumes.gaps)
+    bindings = later_bindings(restored, recorded)
+    gaps += bindings.gaps
+    if await write_values(cluster, plan, attempt, member, new_values(bindings.writes, restored, recorded)):
+        writes += bindings.writes
+    else:
+        gaps += [describe_unreserved(write.name, recorded) for write in bindings.writes]
     # A PV that the data lacks can be added at any time.
     values = new_values(volumes.writes, restored, recorded)
     if await write_values(cluster, plan, attempt, member, values, is_guarded=False):
@@ -103,7 +116,7 @@ async def _write(
     else:
         subjects = [f"{written_kind(one)} {one.name}" for one in jobs.writes if one.kind is not WriteKind.REMOVE_POD]
         gaps.append(f"{join_names(subjects)} may repeat work from after the plan: the controllers had already started")
-    lacking = (*volumes.lacking_keys, *jobs.lacking_keys)
+    lacking = (*bindings.lacking_keys, *volumes.lacking_keys, *jobs.lacking_keys)
     return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=lacking)
 
 

@@ -16,7 +16,7 @@ from orchestrator.app.runs.history import (
     query_run_facts,
     require_run,
 )
-from orchestrator.app.runs.hooks import find_running_hook
+from orchestrator.app.runs.hooks import find_running_hook, with_unseen_success
 from orchestrator.app.runs.outage import down_in_cluster, down_in_run
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
@@ -68,6 +68,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
             return replace(runs, no_diagnosis=f"The cluster's health is unknown: {diagnosis.reason}.")
         return replace(runs, diagnosis=diagnosis)
     state, plan = run_and_plan
+    state = with_unseen_success(plan, state)
     events = tuple(read_journal(local_run_directory(plan.inventory.cluster, state.run)))
     outage = find_outage(plan, merge_events(events, state.events))
     down = await down_in_run(cluster, state, plan)

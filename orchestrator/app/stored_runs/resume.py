@@ -6,6 +6,7 @@ from pathlib import Path
 from orchestrator.adapters.push_source import FileSource
 from orchestrator.app.runs.execute import Attempt, RunOptions
 from orchestrator.app.runs.history import lookup_run
+from orchestrator.app.runs.hooks import has_succeeded_unseen
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session
@@ -65,6 +66,9 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
         await confirm_plan(session, plan, shows_phases=True)
     attempt = replace(attempt, number=state.newest_attempt + 1, past=state.events, stored=loaded.plan)
     attempt = replace(attempt, extension=extension_for(plan))
+    if has_succeeded_unseen(plan, state):
+        cluster.reporter.note("the hook has succeeded since the run was interrupted")
+        attempt = replace(attempt, options=replace(attempt.options, volumes_done=True))
     try:
         return await run_or_roll_back_plainly(loaded.cluster, plan, attempt)
     except OrchestratorError as error:

@@ -169,7 +169,7 @@ def _have_pods_ended(job: Outline, live_job: Outline | None, pod_count: int) -> 
 
 
 def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
-    """Keep the PVs that the restored data lacks. Any other one is only reported: a controller could bind it first."""
+    """Keep the PVs that the restored data lacks."""
     writes = []
     gaps = []
     deferred = plan.protection.deferred if plan.protection else ()
@@ -177,11 +177,9 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
     lacking = [f"PV {name}" for name in recorded.names(VOLUME) if recorded.is_locked(VOLUME, name)]
     for name, volume in recorded.items(VOLUME):
         pvc = pvc_name(volume)
-        if name in restored.names(VOLUME):
-            stored = restored.get(VOLUME, name)
-            if pvc and stored and not pvc_name(stored):
-                gaps.append(f"PV {name} was bound to PVC {pvc} after the plan, and is now available with its data")
-        elif volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(plan):
+        if name not in restored.names(VOLUME) and volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(
+            plan
+        ):
             is_released = volume.status.phase in ("Released", "Failed")
             write = superseded.get(name) or keep_volume(name, volume, is_released=is_released)
             if write and lacks_key([write], restored, recorded):
@@ -192,6 +190,31 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
     gaps += _unreadable_volumes(recorded)
     gaps += describe_damaged(recorded)
     return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=tuple(lacking))
+
+
+def later_bindings(restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
+    """Reserve the PVs that are free in the restored data, and have been bound since. No controller may have started."""
+    writes = []
+    gaps = []
+    lacking = []
+    for name, volume in recorded.items(VOLUME):
+        stored = restored.get(VOLUME, name)
+        if stored is None or pvc_name(stored) or not pvc_name(volume):
+            continue
+        write = keep_volume(name, volume, is_released=volume.status.phase in ("Released", "Failed"))
+        if write and can_write([write], restored, recorded):
+            writes.append(write)
+            continue
+        gaps.append(describe_unreserved(name, recorded))
+        if write and lacks_key([write], restored, recorded):
+            lacking.append(f"PV {name}")
+    return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=tuple(lacking))
+
+
+def describe_unreserved(name: str, recorded: OutlineStore) -> str:
+    volume = recorded.get(VOLUME, name)
+    assert volume is not None
+    return f"PV {name} was bound to PVC {pvc_name(volume)} after the plan, and is now available with its data"
 
 
 def _oldest_newer_volume_s(plan: Plan) -> float:

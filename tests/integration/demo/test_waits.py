@@ -90,6 +90,7 @@ def test_nothing_starts_beside_a_hook_that_outlives_its_command(directory):
         (laptop / "go").touch()
         visitor.wait_for_file(laptop.parent, "volumes.hook-*.exit")
         ended = visitor.run(next_command(running))
+        assert "half restored" not in " ".join(ended.split())
         abort = visitor.run("orchestrator abort -i prod-1.yml")  # the hook's daemon still runs
         assert (laptop / "calls").read_text().split() == ["restore", "undo"]
         print(interrupted, refusal, running, ended, abort)

@@ -1,5 +1,6 @@
-"""Run a command as if an upgrade removed the package and its libraries just before the run's first change."""
+"""Run a command that loses the package, its libraries and all further file descriptors just before its first change."""
 
+import resource
 import sys
 from pathlib import Path
 
@@ -14,12 +15,13 @@ finish = RunRecheck.finish
 def refuse(event, arguments):
     if event == "open" and str(arguments[0]).startswith(INSTALLED):
         print(f"not preloaded: {arguments[0]}", file=sys.__stderr__)
-        # RAISE
+        raise FileNotFoundError(arguments[0])
 
 
 async def finish_and_remove_package(recheck):
     await finish(recheck)
     sys.addaudithook(refuse)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
 
 
 if __name__ == "__main__":

@@ -12,6 +12,7 @@ from orchestrator.core.text import format_utc
 from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError, UsageError
 from tests.sim.commands.shop import Shop, begin_work, cron_job, finish_work, hide_servers, key_of, unix_time
 from tests.sim.commands.site import simulate
+from tests.sim.probes import PROBES
 from tests.unit.core.applications.databases import cloudnative_pg
 from tests.unit.core.applications.objects import pvc, stored, volume
 
@@ -56,7 +57,26 @@ async def test_a_saved_plan_outlives_changes_of_newer_objects(site):
 
 
 @story
-async def test_a_free_pv_that_is_bound_after_the_plan_is_never_edited_late(site):
+async def test_a_free_pv_that_is_bound_after_the_plan_is_reserved(site):
+    site.shop.add(volume("spare"))
+    await site.back_up()
+    site.events["stage"] = lambda: site.change_now(lambda shop: shop.add(*bound_volume("spare")))
+
+    completed = await site.restore()
+
+    assert not completed.health.unprotected
+    spec = site.store.live.read("PersistentVolume", "spare")["spec"]
+    assert (spec["claimRef"]["name"], spec["persistentVolumeReclaimPolicy"]) == ("spare", "Retain")
+    assert not spec["claimRef"].get("uid")
+
+
+async def fail_guard(*_):
+    return 1
+
+
+@story
+async def test_such_a_pv_is_only_reported_once_a_controller_leads(site):
+    site.patch.setitem(PROBES, "start/transactions.sh", fail_guard)
     site.shop.add(volume("spare"))
     await site.back_up()
     site.events["stage"] = lambda: site.change_now(lambda shop: shop.add(*bound_volume("spare")))

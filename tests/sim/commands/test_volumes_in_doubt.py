@@ -41,9 +41,10 @@ class LaptopHooks:
         _, _, _, name, program, *_ = argv
         Path(f"{name}.pid").write_text(f"{PID - 1} {PID}\n")
         self.started.append(program)
+        self.exit_file = Path(f"{name}.exit")
         self.timeouts_s.append(timeout_s)
         if len(self.started) > 1:
-            Path(f"{name}.exit").write_text("0\n")
+            self.exit_file.write_text("0\n")
             return ActionOutcome(ActionResult.DONE, 0)
         self.is_hanging = True
         self.site._trigger("hook")
@@ -135,6 +136,18 @@ def test_commands_go_on_once_the_hook_has_ended():
         assert (await go_on(site, "abort")).error is None
 
     simulate(story, volumes=ON_LAPTOP)
+
+
+def test_hook_that_has_succeeded_unseen_is_not_repeated():
+    async def story(site):
+        processes = await leave_hook_running(site)
+        processes.exit_file.write_text("0\n")  # its daemon keeps the process group alive
+        assert ("resume",) in await offers(site)
+        assert "half restored" not in (await site.status()).summary.sentence
+        assert (await site.resume()).error is None
+        assert processes.started == [HOOK]
+
+    simulate(story, volumes=ON_LAPTOP.model_copy(update={"rerunnable": True}))
 
 
 @pytest.mark.parametrize("is_other_laptop", [False, True])
