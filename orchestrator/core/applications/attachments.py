@@ -57,7 +57,7 @@ class AttachmentForecast:
                     self._examine(disk, locator)
 
     def unknowns(self) -> Iterator[str]:
-        if self.silent_nodes and not self._input.evidence.has_last_writes:
+        if self.silent_nodes and not self._input.evidence.shows_present:
             yield f"unknown: whether the disks of {join_names(sorted(self.silent_nodes))} are still attached there"
 
     def add_to(self, parking: Parking) -> Parking:
@@ -90,7 +90,7 @@ class AttachmentForecast:
             # The attacher refuses such a PV, so its disk has not been attached anew, and a renewal would fail for good.
             stale -= {node for node in newer if locator.evidence[disk][node].uses}
             newer = [node for node in newer if node not in recorded]
-        is_missing = not (locations or is_shared or self._input.evidence.has_last_writes)
+        is_missing = not (locations or is_shared or self._input.evidence.shows_present)
         self.silent_nodes |= (recorded - stale) & locator.silent_nodes
         if stale or newer:
             self._correct(disk, volume or "", sorted(stale), newer, locator.suspects() if is_missing else [])

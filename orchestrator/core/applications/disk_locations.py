@@ -195,6 +195,7 @@ class DiskLocator:
         # Nothing can contradict a record that is current, is of an unreachable host, or is being changed.
         if self._is_current or node not in self._input.disks_by_node or record.device is None:
             return as_recorded
+        # A lagging record is not the present, but it has seen the moves since the snapshot. A restored one has not.
         is_recent = self._input.evidence.continues_snapshot
         # kubelet's files confirm an older record, unless other disks have come or gone on that Node since.
         if evidence.uses and (is_recent or node not in self._nodes_with_moves):

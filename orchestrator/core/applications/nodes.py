@@ -131,7 +131,9 @@ def _restrictions(node: Outline) -> set[str]:
 def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
     """Report the pods that may have a replacement on a host that the run does not query or wait for."""
     omitted = forecast_input.omitted_nodes()
-    if not omitted or forecast_input.evidence.has_last_writes:  # those show where each replacement pod is
+    # Current objects show where each replacement pod is. After a restore, an omitted host may still run another one,
+    # but that would be said of every StatefulSet in a second drill. `unwatched_stateful_sets` reports it as unknown.
+    if not omitted or forecast_input.evidence.has_last_writes:
         return
     nodes = join_names(sorted(omitted))
     for workload, group in groups.by_workload.items():

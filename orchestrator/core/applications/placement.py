@@ -206,7 +206,7 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
 
 def _has_no_successor(forecast_input: ForecastInput, name: str) -> bool:
     """Return whether no Node runs a pod of that name, beside which a recreated one would start."""
-    if not forecast_input.evidence.has_last_writes:
+    if not forecast_input.evidence.shows_present:
         return False
     live = forecast_input.live_object("Pod", name)
     return forecast_input.is_deleted("Pod", name) or (live is not None and not live.spec.nodeName)

@@ -177,9 +177,8 @@ class PodGroups:
             if has_ended(live_object) and not runs_once(live_object):  # it was evicted
                 return False
         is_unobserved = bool(node) and not has_responded
-        if (
-            is_unobserved and self._forecast_input.evidence.may_be_restored
-        ):  # that restore may have recreated only the object
+        # An earlier restore may have recreated only the object.
+        if is_unobserved and self._forecast_input.evidence.may_be_restored:
             return None
         return True
 

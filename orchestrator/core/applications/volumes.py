@@ -42,7 +42,7 @@ def volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
                 continue
             if write := _keep_binding(forecast_input, name, live_object):
                 yield _newer_volume_harm(forecast_input, pvc_name(live_object), write)
-    if not forecast_input.evidence.has_last_writes:
+    if not forecast_input.evidence.has_last_writes:  # a PV that an earlier restore has dropped is not lost by this one
         yield from _mounted_volume_harms(forecast_input)
 
 

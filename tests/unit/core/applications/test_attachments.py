@@ -333,3 +333,13 @@ def test_a_disk_that_is_only_staged_counts_as_mounted(directory, mount):
     (use,) = parse_disk_uses({"disks": f"7 {csi}/{directory} {record}", "disk_mounts": f"/data/k{csi}/{mount}"})
 
     assert use.is_mounted
+
+
+@pytest.mark.parametrize("may_be_restored", [False, True])
+def test_after_an_earlier_restore_a_silent_host_may_have_a_disk_that_no_object_records(may_be_restored):
+    cloud = one_move()
+    cloud.uses.clear()
+
+    given = cloud.forecast_input(is_readable=True, silent=["w2"], may_be_restored=may_be_restored)
+
+    assert list(restore(given)[0].moved_disks[0].unrecorded) == (["w2"] if may_be_restored else [])
