@@ -78,13 +78,19 @@ def _recreation_lines(applications: Applications) -> Lines:
 
 
 def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
-    worst_first = sorted(writes, key=lambda write: list(_ORDINARY).index(write.kind))
+    worst_first = sorted(writes, key=_rank)
     if len(worst_first) <= 2:  # a count would save only one command
         return _with_commands(write_releases(worst_first))
     worst, *others = worst_first
     counts = Counter(map(_noun, others))
     rest = ", ".join(pluralize(count, noun) for noun, count in counts.items())
     return (*_with_commands(write_releases([worst])), (_LABEL, f"the report has the commands for the rest: {rest}"))
+
+
+def _rank(write: ProtectiveWrite) -> tuple[bool, int]:
+    """Put a PV first whose PVC gets other data, because nothing else shows where the newer data is."""
+    has_newer_data = write.kind is WriteKind.RETAIN_VOLUME and bool(write.argument)
+    return not has_newer_data, list(_ORDINARY).index(write.kind)
 
 
 def _noun(write: ProtectiveWrite) -> str:
