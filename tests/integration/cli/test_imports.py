@@ -117,3 +117,19 @@ def test_listing_changes_loads_neither_the_preflight_checks_nor_the_merge(tmp_pa
     modules = modules_of("changes", "--wal", str(tmp_path))
     assert "orchestrator.app.objects.changes" in modules
     assert not ours(modules, "core.checks.preflight", "core.objects.three_way")
+
+
+def test_a_run_loads_what_its_end_needs_before_it_changes_anything() -> None:
+    program = """
+import sys
+from types import SimpleNamespace
+from orchestrator.app.runs import execute
+from orchestrator.cli import exit, restore
+execute.preload(SimpleNamespace(key_fingerprints={}, leaders=(), authorities=()))
+before = set(sys.modules)
+for name in list(vars(execute)):
+    getattr(execute, name)  # resolves a lazy import
+exit.CompletedRun, exit.record_down_components, restore.print_result
+print(*set(sys.modules) - before)
+"""
+    assert not subprocess.check_output([sys.executable, "-c", program], text=True).split()
