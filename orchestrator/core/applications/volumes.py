@@ -9,10 +9,9 @@ from contextlib import suppress
 from dataclasses import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
+from orchestrator.core.checks.laptop_space import check_laptop_space
 from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
-from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, block
-from orchestrator.core.text import join_names, printable
+from orchestrator.core.model.finding import Finding
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CUSTOM, KINDS, Outline, is_terminating, qualified_kind, short_kind
@@ -150,14 +149,8 @@ def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: Protectiv
 
 
 def check_room(forecast_input: ForecastInput) -> Iterator[Finding]:
-    """Block a restore that would lose a PV only because the laptop's disk is full."""
-    evidence = forecast_input.evidence
-    if not evidence.lacks_room:
-        return
-    if unknown := sorted(_unknown_mounted_volumes(forecast_input)):
-        what = f"PV {join_names(unknown)} is mounted, but is not in the snapshot, and cannot be kept: {evidence.reason}"
-        remedy = f"to lose it instead, add --override {Check.LAPTOP_SPACE}"
-        yield block(Check.LAPTOP_SPACE, "", printable(what), remedy, can_override=True)
+    if forecast_input.evidence.lacks_room:
+        yield from check_laptop_space(_unknown_mounted_volumes(forecast_input), forecast_input.evidence.reason)
 
 
 def _unknown_mounted_volumes(forecast_input: ForecastInput) -> set[str]:

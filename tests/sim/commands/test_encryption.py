@@ -21,8 +21,8 @@ from tests.support.encryption import CIPHERS, NEW_KEY, OLD_KEY, rule
 from tests.unit.core.applications.objects import stored, volume
 
 NOTE = "a value that no plan and no host may have"
-_MOMENT = re.compile(r"2026-11-22T03:[0-9:]+Z|\b[0-9a-f]{32}\b")
-"""Reading the keys takes time. A new attachment's UID depends on the time too."""
+_MOMENT = re.compile(r"2026-11-22T03:[0-9:]+Z|\b[0-9a-f]{32,36}\b")
+"""Reading the keys takes time. The UIDs of new pods and attachments depend on the time too."""
 
 
 def rescue_volume(shop):

@@ -140,7 +140,7 @@ def test_without_room_the_plan_names_tmpdir_instead_of_the_masters_file(size_byt
 async def test_without_room_only_a_restore_that_loses_a_mounted_pv_is_refused(site):
     leave_room(site, in_tmpdir=DATABASE_BYTES - 1, in_cache=1)
     mount_newer_volume(site)
-    with pytest.raises(RefusedError, match=r"PV unseen .* set TMPDIR .* --override laptop-space"):
+    with pytest.raises(RefusedError, match=r"PV unseen, .* set TMPDIR .* --override laptop-space"):
         await site.restore()
 
     await site.restore(overrides=["laptop-space"])
