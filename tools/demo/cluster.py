@@ -109,6 +109,13 @@ class Cluster:
         for process in self._processes.values():
             self.site.switch_off(process)
 
+    @contextlib.asynccontextmanager
+    async def without_power(self, host: Host) -> AsyncIterator[None]:
+        self._powered[host.name].cancel()
+        self.site.switch_off(self._processes[host.name])
+        yield
+        self._powered[host.name] = asyncio.create_task(self._keep_powered(host))
+
     async def wait_for_ssh(self, host: Host, timeout_s: float = 120.0) -> None:
         """Wait until the host accepts SSH commands. Raises NotUpError."""
         deadline = time.monotonic() + timeout_s

@@ -27,3 +27,10 @@ def test_data_returns_to_its_subdirectory_after_the_loss_of_snap(named_by, tmp_p
     trial = [sys.executable, "-m", "tests.e2e.manual_restores.lost_snap", named_by, tmp_path]
     assert subprocess.run([*LAPTOP_NAMESPACES, *trial], check=False, timeout=900).returncode == 0
     shutil.rmtree(tmp_path / "hosts")
+
+
+@pytest.mark.parametrize("outage", ["stopped_units", "new_addresses", "joined_by_hand"])
+def test_advice_for_an_outage_loses_nothing(outage, tmp_path):
+    trial = [sys.executable, "-m", "tests.e2e.manual_restores.outages", outage, tmp_path]
+    assert subprocess.run([*LAPTOP_NAMESPACES, *trial], check=False, timeout=900).returncode == 0
+    shutil.rmtree(tmp_path / "hosts")
