@@ -137,6 +137,9 @@ LEADER_WAIT_WITH_LATE_S = 2
 """The value that replaces LEADER_WAIT_S if the run continues without a late master. The other members have stopped
 within this time. If the late master's member is frozen, the leader has stepped down by the end of the wait."""
 
+SWEEP_PAUSE_S = 0.5
+"""The first pause between two sweeps of a host (see `core.runs.sweeps`)."""
+
 STOPPED_DWELL_S = 2.0
 """How long the stopped services must stay down on all hosts. A supervisor would restart one after about a second."""
 

@@ -66,6 +66,7 @@ from orchestrator.engine.relists import Relists
 from orchestrator.engine.rolling import RollingRestart
 from orchestrator.engine.steps import StepRunner
 from orchestrator.engine.stop import StopState
+from orchestrator.engine.sweeps import Sweeps
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, InterruptedRunError, LockedError, OrchestratorError, Render, render_nothing
 from orchestrator.ports import Clock, Journal, PushSource, Recheck, Remote, Reporter, SnapshotHasher, Workers
@@ -131,6 +132,7 @@ class Coordinator:
     _pod_steps: PodSteps = field(init=False)
     _parked: ParkedPods = field(init=False)
     _relists: Relists = field(init=False)
+    _sweeps: Sweeps = field(init=False)
     _recorder: ResultRecorder = field(init=False)
     _barrier_passed_at_s: dict[PhaseName, float] = field(default_factory=dict)
     _advised_hosts: set[str] = field(default_factory=set)
@@ -186,6 +188,7 @@ class Coordinator:
             self.reporter,
             self.stop,
         )
+        self._sweeps = Sweeps(self._actions, self.clock)
         self._recorder = ResultRecorder(self.result, self.clock)
 
     async def run(self) -> RunResult:
@@ -202,6 +205,7 @@ class Coordinator:
             await self._parked.after_failure()
             raise
         finally:
+            self._sweeps.cancel()
             self._relists.cancel()
             self._parked.cancel()
             self._pod_steps.cancel()
@@ -456,6 +460,7 @@ class Coordinator:
                 self._advise_restart(phase, interim)
             if interim.answer is ProbeAnswer.YES:
                 success_times_s.append(self.clock.monotonic())
+            self._sweeps.start(barrier, interim)
             self.reporter.waiting(phase.name, interim.reasons)
 
         since = self._barrier_passed_at_s.get(barrier.since) if barrier.since else None
@@ -477,7 +482,20 @@ class Coordinator:
             error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict))]
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
             raise with_fallback(error, self.plan, phase.name) if is_stuck else error
+        await self._finish_sweeps(phase)
         self._recorder.barrier_passed(phase, verdict)
+
+    async def _finish_sweeps(self, phase: Phase) -> None:
+        lost = None
+        while lost is None:
+            late = self._late_masters.hosts
+            lost = await self._late_masters.wait_or_skip_late_masters(
+                phase, self._sweeps.hosts() - late, self._sweeps.finish(late)
+            )
+        self._sweeps.cancel()
+        if lost:
+            error = step_failure_error(phase.name, lost, self.plan.run)
+            raise self._with_late_advice(error, phase, [result.step.host for result in lost])
 
     def _advise_member_restart(self, verdict: ProbeVerdict) -> None:
         if phase := self.plan.phase(PhaseName.START):

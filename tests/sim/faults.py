@@ -11,6 +11,7 @@ from orchestrator.core.model.hooks import Hook
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan, Reboot
 from orchestrator.core.runs.parked_pods import GONE_SCRIPT, PARKED_SCRIPT
+from orchestrator.core.runs.sweeps import sweep_steps
 
 
 class FaultKind(StrEnum):
@@ -199,6 +200,9 @@ def planned_commands(plan: Plan) -> frozenset[tuple[tuple[str, ...], str]]:
         probes += [probe for step in phase.steps for probe in (step.requires, step.done_if, step.awaits)]
         calls: list[Exec | Script | Hook] = [query.call for probe in probes if probe for query in probe.looks]
         calls += [query.call for query in phase.queries]
+        if phase.barrier:
+            hosts = {query.host for query in phase.barrier.looks}
+            calls += [step.act for host in hosts for step in sweep_steps(plan, phase.barrier, host)]
         hashing = (query for probe in probes if probe and probe.in_turn for query in probe.looks)
         commands |= {_at_any_revision(plan.command(query.call)) for query in hashing}
         for step in phase.all_steps:

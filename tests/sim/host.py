@@ -23,7 +23,6 @@ RESTORE_DB = f"{DATA}/restore.db"
 BOOT_S = 20.0
 DOCKER_CLIENT_INTERVAL_S = 5
 POD_S, RESTORE_S = 1.0, 2.0
-LATE_API_LIFETIME_S = 20.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +36,7 @@ class VendorBehaviour:
     pods_outlive: bool = True  # workers' containers outlive Docker too, because nothing checks that option there
     api_outlives: bool = True  # an API server that hangs at shutdown outlives Docker; only our signal kills it
     late_api_s: float | None = None  # an API server that was being created starts this late, and exits without etcd
+    late_api_lifetime_s: float = 20.0
     has_pods: bool = False  # the workers run the applications of `pods.py`
     parks: bool = False  # their plan parks the database, which needs the bump of the manual strategy
     replaces_pod: bool = False  # one of them moves after the plan
@@ -210,7 +210,7 @@ class SimHost:
 
         if self.is_up and not self.api and not self.pod:
             self.api = late
-            asyncio.get_running_loop().call_later(LATE_API_LIFETIME_S, exit_without_etcd)
+            asyncio.get_running_loop().call_later(self.vendor.late_api_lifetime_s, exit_without_etcd)
 
     def _stop_api(self) -> None:
         if self.api and self.vendor.api_outlives:

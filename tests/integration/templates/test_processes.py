@@ -214,7 +214,7 @@ def test_etcd_is_identified_by_its_open_database(isolated: FakeHost, start: Star
     assert isolated.look("down/is_down.sh", member=isolated.member, sockets=NOWHERE).returncode == 0
 
 
-@pytest.mark.parametrize("state", ["RUNNING", "STOPPED"])
+@pytest.mark.parametrize("state", ["RUNNING", "CREATED", "STOPPED"])
 def test_containerd_is_asked_by_component_only_if_one_runs(
     host: FakeHost, nsenter: tuple[str, ...], start: Start, state: str
 ) -> None:
@@ -228,7 +228,7 @@ def test_containerd_is_asked_by_component_only_if_one_runs(
     own_run = ("unshare", "--mount", "sh", "-c", f'mount -n --bind {run} /run && exec "$@"', "sh")
     shell = (*nsenter, *own_run, *host.shell)
     result = is_quiet(replace(host, shell=shell))
-    if state == "RUNNING":
+    if state != "STOPPED":
         assert (result.returncode, result.stdout) == (1, f"kube-scheduler (pid {process.pid}) is still running\n")
     else:
         assert (result.returncode, len(host.calls)) == (0, 2)

@@ -38,7 +38,9 @@ containerd_pids() ( # NAME[|NAME...]
     [ -n "$ids" ] || exit 0
     timeout "$timeout_s" ctr -n k8s.io tasks list 2>/dev/null | while read -r task pid state; do
         for id in $ids; do
-            if [ "$task" = "$id" ] && [ "$state" = RUNNING ]; then echo "$pid"; fi
+            case "$task $state" in
+            "$id RUNNING" | "$id CREATED") echo "$pid" ;; # A created task has a process, and is about to run.
+            esac
         done
     done
 )
