@@ -87,10 +87,13 @@ def stale_bump_reason(
 def newest_seen_revision(facts_by_host: Mapping[str, HostFacts]) -> int:
     """Return the newest revision that clients are known to have seen.
 
-    The sources are the revisions of the running members and the bumps that previous restores recorded on the hosts.
+    The sources are the revisions of the running members, the bumps that previous restores recorded on the hosts, and
+    the WALs of the members that are down, which also show the bump of a manual restore.
     """
     revisions = (
-        revision for facts in facts_by_host.values() for revision in (facts.member.revision, facts.markers.bumped_to)
+        revision
+        for facts in facts_by_host.values()
+        for revision in (facts.member.revision, facts.markers.bumped_to, facts.volume.logged_revision)
     )
     return max((revision for revision in revisions if revision < MAX_PLAUSIBLE_REVISION), default=0)
 

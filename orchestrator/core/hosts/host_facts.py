@@ -231,6 +231,8 @@ class VolumeFacts:
         data_placed_s: When the `member` directory was last created, renamed or given an owner (its ctime). A running
             etcd writes only in its subdirectories.
         directory: Identifies the `member` directory; None if there is none.
+        logged_revision: A revision that the WAL shows to have been reached after a bump. It is 0 if there is none, and
+            for a member that responds.
         keeps_beside: Whether a restore can move the old data to a directory next to the data volume. This requires that
             the volume is not a mount point and is on the same disk as its parent directory.
         is_unused: Whether the member responds but does not have this database open.
@@ -252,6 +254,7 @@ class VolumeFacts:
     data_written_s: int = 0
     data_placed_s: int = 0
     directory: DirectoryId | None = None
+    logged_revision: int = 0
     keeps_beside: bool = True
     is_unused: bool = False
     open_member: str | None = None

@@ -27,10 +27,13 @@ from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.baseline import DirectoryId
 from orchestrator.core.runs.markers import parse_attempts, parse_bumps, parse_changes, parse_hold, parse_run
 from orchestrator.core.text import printable, to_int
+from orchestrator.etcd import wire
 from orchestrator.formats import NEWER_RELEASE_MESSAGE, NewerFormatError, check_format
 
 _UNIT = re.compile(r"[\w:.\\@-]+", re.ASCII)
 """Restricts unit names to safe characters, because they appear in commands that the operator runs."""
+_HEX_BYTE = re.compile(r"\b[0-9a-f]{2}\b")
+_LOGGED_REVISION = re.compile(rb"0([\x80-\xff]{4,7}[\x01-\x7f])\x12\n")
 _OWNER = re.compile(r"([0-9]{1,10}:[0-9]{1,10} [0-7]{1,4})(?: (\w{1,99}:[!-~]{1,400})| .*)?", re.ASCII)
 """Matches `UID:GID MODE LABEL` of a member's data.
 
@@ -111,6 +114,7 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
         data_written_s=to_int(facts.get("data_written", "")),
         data_placed_s=to_int(facts.get("data_placed", "")),
         directory=parse_directory_id(facts.get("directory_id", "")),
+        logged_revision=parse_logged_revision(facts.get("logged_revisions", "")),
         keeps_beside=bool(stat) and stat[0] == facts.get("parent_device", "").strip(),
         is_unused="database_unused" in facts,
         open_member=open_member if open_member.startswith("/") and open_member.isprintable() else None,
@@ -142,6 +146,13 @@ def read_volume(host_facts: HostFacts, facts: dict[str, str]) -> HostFacts:
     api = replace(host_facts.api, etcd_answers=read_etcd_answers(facts))
     needs = read_start_requirements(facts)
     return replace(host_facts, machine=machine, volume=volume, member=member, api=api, needs=needs)
+
+
+def parse_logged_revision(text: str) -> int:
+    """Return the highest revision in the output of `lib/facts/logged_revisions.sh`, or 0."""
+    digits = "".join(_HEX_BYTE.findall(text))
+    varints = _LOGGED_REVISION.findall(bytes.fromhex(digits))
+    return max((wire.varint(memoryview(varint), 0)[0] for varint in varints), default=0)
 
 
 def parse_directory_id(text: str) -> DirectoryId | None:

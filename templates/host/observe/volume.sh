@@ -20,6 +20,7 @@
 {% include "host/lib/facts/encryption_facts.sh" %}
 {% include "host/lib/facts/parent_disk.sh" %}
 {% include "host/lib/facts/directory_id.sh" %}
+{% include "host/lib/facts/logged_revisions.sh" %}
 {% include "host/lib/data/nearby_databases.sh" %}
 {% include "host/lib/etcd/query_peer.sh" %}
 {% include "host/lib/etcd/query_client.sh" %}
@@ -186,6 +187,7 @@ member_facts() {
     elif [ -n "$peer_version" ]; then # Hashing blocks a member's writes, but this member serves none.
         fact peer_hashkv query_peer /members/hashkv '{"revision":0}'
     fi
+    if [ -z "$client_version" ]; then fact logged_revisions logged_revisions "${wal:-$member/wal}"; fi
     fact client_connections connected_clients
 }
 

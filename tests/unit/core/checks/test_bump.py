@@ -134,10 +134,11 @@ def test_implausible_live_revision_is_ignored() -> None:
     assert bump_amount(with_policy("auto"), facts, MANUAL, SNAPSHOT) == AUTO_REVISIONS
 
 
-def test_bump_of_earlier_run_counts_if_no_member_responds() -> None:
+@pytest.mark.parametrize("source", ["bumped_to", "logged_revision"])
+def test_earlier_bump_counts_if_no_member_responds(source) -> None:
     """An earlier restore bumped the revision. That cluster's clients still run, but its members are down."""
     facts = {
-        name: altered(host_facts, bumped_to=REVISION + AUTO_REVISIONS)
+        name: altered(host_facts, **{source: REVISION + AUTO_REVISIONS})
         for name, host_facts in masters_with("3.5.16").items()
     }
     assert bump_amount(with_policy("auto"), facts, MANUAL, SNAPSHOT) == 2 * AUTO_REVISIONS
