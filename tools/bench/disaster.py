@@ -1,10 +1,12 @@
 """`make bench-disaster`: recovery time after quorum loss, compared with a minimal SSH script.
 
-Each round destroys the databases of two of three masters of a real kubeadm cluster, and waits until no API server is
-ready. The time runs from the first command until every API server responds to /readyz, and on until the pod of a
-Deployment that is created at that moment has a node.
+Each round destroys the databases of a majority of the masters of a real kubeadm cluster, and waits until no API server
+is ready. The time runs from the first command until every API server responds to /readyz, and on until the pod of a
+Deployment that is created at that moment has a node, and then until it runs on the worker.
 
-    CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both)
+    CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both, with three masters)
+    MASTERS   number of masters (3)
+    DOWN_S    how long the cluster is down before the first command, in seconds (70)
     ROUNDS    rounds per variant (3)
     SIZE_MB   size of the backup (20)
     MBIT_S    speed of the link from the laptop (unlimited)
@@ -32,13 +34,13 @@ from tools.bench.dead_masters import measure_dead_masters
 from tools.bench.first_pod import FirstPod
 from tools.bench.link import Link, distant_hosts
 from tools.bench.machine import describe_machine, load_average, shaped
-from tools.bench.real import seed
+from tools.bench.real import seed, with_masters
 from tools.bench.real_steps import API, DATA, SNAPSHOT, TOOL, steps, wait_for_peer_script
-from tools.bench.real_variants import MILESTONES, Bench, restart_workers, run_product
+from tools.bench.real_variants import MILESTONES, Bench, run_product
 from tools.bench.turns import run_in_turns
 
 OURS, SCRIPT = "orchestrator", "minimal script"
-_PARTS = (*MILESTONES.values(), "start the API servers", "afterwards: check the Nodes, the watches and the workloads")
+_PARTS = (*MILESTONES.values(), "start the API servers", "place the pod", "start the pod")
 _KILL = f"systemctl stop kubelet; pkill -9 -x '{API}|etcd'; while pgrep -x '{API}|etcd'; do sleep 0.05; done"
 _SWAP = f"rm -rf {DATA}/member && mv {DATA}/new/member {DATA}/member && rmdir {DATA}/new"
 _DAMAGE = f"dd if=/dev/urandom of={DATA}/member/snap/db bs=4096 count=4 conv=notrunc && pkill -9 -x etcd"
@@ -51,20 +53,21 @@ class Round:
     variant: str
     ready_s: float
     placed_s: float
-    ended_s: float
+    running_s: float
     milestones_s: tuple[float, ...]
 
     @property
     def parts_s(self) -> list[float]:
         """The duration of each of the ``_PARTS``."""
-        return [end - start for start, end in pairwise((0, *self.milestones_s, self.ready_s, self.ended_s))]
+        times_s = (0, *self.milestones_s, self.ready_s, self.placed_s, self.running_s)
+        return [end - start for start, end in pairwise(times_s)]
 
 
 def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str]) -> None:
     """Restore with a minimal script that checks nothing: copy, restore beside the old data, kill, swap, start.
 
     Each step runs on all masters in parallel, except the start. Members that start together may wait 20 s for one
-    another's initial corruption check.
+    another's initial corruption check. Once the API servers are ready, the workers' kubelets restart.
     """
     real = bench.scene.real
 
@@ -79,6 +82,17 @@ def run_minimal_script(bench: Bench, stage: dict[str, str], waits: dict[str, str
         each(stage, step)
     for host, wait in waits.items():
         ssh(host, f"systemctl start kubelet\n{wait}")
+    real.wait(lambda: all(real.ready(host.name) for host in real.hosts.servers), "every API server")
+    each([host.name for host in real.hosts.workers], partial(ssh, text="systemctl restart kubelet"))
+
+
+def destroy_quorum(real: RealCluster, down_s: float) -> None:
+    """Damage a majority of the databases, and leave the cluster down, so that its clients back off as in real life."""
+    majority = real.hosts.masters[: len(real.hosts.masters) // 2 + 1]
+    each(majority, lambda host: real.machines.shell(host.name, _DAMAGE))
+    until_s = time.monotonic() + down_s
+    real.wait(lambda: not any(real.ready(host.name) for host in real.hosts.servers), "the outage")
+    time.sleep(max(0, until_s - time.monotonic()))
 
 
 def run_round(bench: Bench, name: str) -> Round:
@@ -89,8 +103,7 @@ def run_round(bench: Bench, name: str) -> Round:
     stage, servers = steps(scene).beside, [host.name for host in real.hosts.servers]
     waits = {host: wait_for_peer_script(scene, host) for host in stage}
     first_pod = FirstPod(real)
-    each(real.hosts.masters[:2], lambda host: real.machines.shell(host.name, _DAMAGE))
-    real.wait(lambda: not any(map(real.ready, servers)), "the outage")
+    destroy_quorum(real, float(os.environ.get("DOWN_S") or 70))
     with ThreadPoolExecutor(1) as pool:
         started_s = time.monotonic()
         future = (
@@ -100,18 +113,17 @@ def run_round(bench: Bench, name: str) -> Round:
             while not real.ready(host, within_s=0.5):  # an old API server takes seconds to report failure
                 if future.done():
                     future.result()
-                time.sleep(0.25)
+                time.sleep(0.1)
         ready_s = time.monotonic() - started_s
         first_pod.place()
         placed_s = time.monotonic() - started_s
+        first_pod.await_running()
+        running_s = time.monotonic() - started_s
         reported = future.result()
-        ended_s = time.monotonic() - started_s
     first_pod.remove()
-    if name == SCRIPT:
-        restart_workers(bench)
     real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
     scene.wait_pods("kept", 2)
-    return Round(name, ready_s, placed_s, ended_s, reported.milestones_s if reported else ())
+    return Round(name, ready_s, placed_s, running_s, reported.milestones_s if reported else ())
 
 
 def compare_with_script(real: RealCluster) -> None:
@@ -139,6 +151,8 @@ def compare_with_script(real: RealCluster) -> None:
     print_comparison("disaster-vs-script", [(result.variant, result.ready_s) for result in results])
     print("\nuntil a new Deployment's pod has a node")
     print_comparison("first-pod-vs-script", [(result.variant, result.placed_s) for result in results])
+    print("\nuntil that pod runs on the worker")
+    print_comparison("running-pod-vs-script", [(result.variant, result.running_s) for result in results])
     print_parts([result for result in results if result.variant == OURS])
 
 
@@ -161,8 +175,13 @@ def main() -> int:
     if case not in ("", "damaged", "dead"):
         print(f"error: unknown CASE {case} (expected damaged or dead)", file=sys.stderr)
         return 2
+    if os.environ.get("MASTERS", "") not in ("", "3"):
+        if case == "dead":
+            print("error: CASE=dead needs three masters", file=sys.stderr)
+            return 2
+        case = "damaged"
     try:
-        real = replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT)
+        real = with_masters(replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT))
         keeps_cluster = real.is_up() and case == "damaged"
         real.up()
         if case != "dead":

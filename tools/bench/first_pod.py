@@ -1,4 +1,4 @@
-"""Wait until a cluster works: it accepts a new Deployment, and gives that Deployment's pod a node."""
+"""Wait until a cluster works: it accepts a new Deployment, gives that Deployment's pod a node, and runs it."""
 
 import http.client
 import json
@@ -17,8 +17,8 @@ from harness.real.scene import NAMESPACE, deployment
 
 _NAME = "first-pod"
 _DEPLOYMENTS = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments"
-_PLACED_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods?labelSelector=app%3D{_NAME}&fieldSelector=spec.nodeName!%3D"
-_WAIT_S = 180
+_PODS = f"/api/v1/namespaces/{NAMESPACE}/pods?labelSelector=app%3D{_NAME}"
+_WAIT_S = 300
 
 
 class FirstPod:
@@ -26,6 +26,7 @@ class FirstPod:
 
     def __init__(self, real: RealCluster) -> None:
         self._endpoint = real.api_endpoint(real.hosts.servers[0].name)
+        self._workers = [host.name for host in real.hosts.workers]
         config = yaml.safe_load((real.folder / "admin.conf").read_text())
         authority = config["clusters"][0]["cluster"]["certificate-authority-data"]
         user = config["users"][0]["user"]
@@ -37,14 +38,24 @@ class FirstPod:
 
     def place(self) -> None:
         self._request("POST", _DEPLOYMENTS, json.dumps(deployment(_NAME, 1)))
-        deadline_s = time.monotonic() + _WAIT_S
-        while not self._request("GET", _PLACED_PODS)["items"]:
-            if time.monotonic() > deadline_s:
-                raise LabError(f"no pod has a node after {_WAIT_S} s")
-            time.sleep(0.25)
+        self._await_pod("spec.nodeName!%3D", "has a node")
+
+    def await_running(self) -> None:
+        """Raise LabError if the pod runs on a master, whose kubelet every variant has just started."""
+        node = self._await_pod("status.phase%3DRunning", "runs")["spec"]["nodeName"]
+        if node not in self._workers:
+            raise LabError(f"the pod runs on {node}, which is not a worker")
 
     def remove(self) -> None:
         self._request("DELETE", f"{_DEPLOYMENTS}/{_NAME}")
+
+    def _await_pod(self, field_selector: str, goal: str) -> Any:
+        deadline_s = time.monotonic() + _WAIT_S
+        while not (pods := self._request("GET", f"{_PODS}&fieldSelector={field_selector}")["items"]):
+            if time.monotonic() > deadline_s:
+                raise LabError(f"no pod {goal} after {_WAIT_S} s")
+            time.sleep(0.1)
+        return pods[0]
 
     def _request(self, method: str, path: str, body: str | None = None) -> Any:
         with closing(http.client.HTTPSConnection(self._endpoint, timeout=30, context=self._context)) as connection:

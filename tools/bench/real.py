@@ -91,6 +91,11 @@ def _cluster() -> RealCluster:
     real = RealCluster.from_environment()
     if real.layout.name not in BASELINES:
         raise LabError(f"no benchmark for the layout {real.layout.name} (supported: {', '.join(BASELINES)})")
+    return with_masters(real)
+
+
+def with_masters(real: RealCluster) -> RealCluster:
+    """Return the cluster with as many masters as MASTERS asks for."""
     hosts = Hosts.stacked(int(os.environ.get("MASTERS") or 3))
     hosts = replace(hosts, image=real.hosts.image)
     return replace(real, machines=replace(real.machines, hosts=hosts))
