@@ -3,10 +3,10 @@
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
-from orchestrator.app.runs.execute import run_plan
-from orchestrator.app.runs.leaders import StaleRunError
 from orchestrator.app.session.session import Session
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError
+lazy from orchestrator.app.runs.execute import run_plan
+lazy from orchestrator.app.runs.leaders import StaleRunError
 lazy from orchestrator.app.stored_runs.undo import fence_and_replan, plan_undo
 
 

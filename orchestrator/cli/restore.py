@@ -18,7 +18,7 @@ lazy from orchestrator.app.restore import commands as use_cases
 lazy from orchestrator.app.restore.request import PlanRequest
 lazy from orchestrator.app.restore.saved_plan import read_plan
 lazy from orchestrator.app.restore.source import parse_source
-lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.runs.options import RunOptions
 lazy from orchestrator.app.salvage.request import narrow_source
 lazy from orchestrator.app.session.session import Session
 lazy from orchestrator.app.snapshots import SnapshotRequest

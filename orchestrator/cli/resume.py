@@ -9,7 +9,7 @@ from orchestrator.cli import complete, options
 from orchestrator.cli.option_groups import GroupedOptionsCommand
 lazy from orchestrator.adapters.screen.result_tables import print_result
 lazy from orchestrator.app.join import command as joining
-lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.runs.options import RunOptions
 lazy from orchestrator.app.session.session import Session
 lazy from orchestrator.app.snapshots import SnapshotRequest
 lazy from orchestrator.app.stale_runs import aborting_if_stale

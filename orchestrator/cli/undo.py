@@ -7,7 +7,7 @@ import typer
 from orchestrator.cli import complete, options
 from orchestrator.cli.option_groups import GroupedOptionsCommand
 lazy from orchestrator.adapters.screen.result_tables import print_result
-lazy from orchestrator.app.runs.execute import RunOptions
+lazy from orchestrator.app.runs.options import RunOptions
 lazy from orchestrator.app.session.session import Session
 lazy from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 lazy from orchestrator.cli.exit import run_command, show

@@ -12,8 +12,9 @@ from orchestrator.app.put_back.fit import Fit, check_replaced_files
 from orchestrator.app.put_back.host_files import require_own_archive
 from orchestrator.app.put_back.source import ArchiveSource, find_earlier, open_source
 from orchestrator.app.put_back.units import refuse_running, suggest_start
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.listing import read_history
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session import refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan

@@ -1,26 +1,55 @@
 """The commands `plan` and `restore`, each from its request to its result."""
 
+import asyncio
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from importlib import import_module
 from pathlib import Path
 
-from orchestrator.app.restore.advice import AdviceMeanwhile, with_advice
-from orchestrator.app.restore.planning import PlannedRestore, make_plan
+from orchestrator.app.restore.checks import check_restore
 from orchestrator.app.restore.request import PlanRequest
-from orchestrator.app.restore.saved_plan import write_plan
 from orchestrator.app.restore.source import load_source
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
-from orchestrator.app.session.confirm import confirm_plan, is_confirmed, preview_plan
+from orchestrator.app.runs.options import RunOptions
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.core.applications.scope import Purpose
 from orchestrator.core.model.cost import ResourceCost
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.plan.overview import PlanPreview
-from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.runs.choices import restore_choices
 from orchestrator.errors import NextStep, suggest_command, suggest_variant
+lazy from orchestrator.app.restore.advice import AdviceMeanwhile, with_advice
+lazy from orchestrator.app.restore.planning import PlannedRestore, plan_checked
 lazy from orchestrator.app.restore.runbook import write_runbook
+lazy from orchestrator.app.restore.saved_plan import write_plan
+lazy from orchestrator.app.runs.execute import Attempt, run_plan
+lazy from orchestrator.app.session.confirm import confirm_plan, is_confirmed, preview_plan
+lazy from orchestrator.core.report.plan.overview import PlanPreview
+lazy from orchestrator.core.report.runs.result import CompletedRun
+lazy from orchestrator.core.runs.choices import restore_choices
+
+_PLANNER = ("orchestrator.app.restore.planning", "orchestrator.app.restore.advice", "orchestrator.app.session.confirm")
+_ENGINE = "orchestrator.app.runs.execute"
+_SENDING_S = 0.02
+"""Long enough to send the hosts their first query. An import blocks the event loop."""
+
+
+async def make_plan(
+    request: PlanRequest, source: ReadableSnapshot, session: Session, modules: Sequence[str] = _PLANNER
+) -> PlannedRestore:
+    """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made.
+
+    The ``modules`` load while the hosts gather their facts, when the laptop would otherwise only wait.
+    """
+    cluster = await session.cluster()
+    prepared = await request.prepare(source, cluster)
+    with prepared.assuming(cluster):
+        loading = [asyncio.get_running_loop().call_later(_SENDING_S, import_module, name) for name in modules]
+        try:
+            checked = await check_restore(prepared, cluster)
+        finally:
+            for timer in loading:
+                timer.cancel()
+        return await plan_checked(checked, session)
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +117,7 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
     will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
-    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session)
+    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session, (*_PLANNER, _ENGINE))
     rows = planned.preview.rows if planned.preview.lists_objects else None
     attempt = Attempt(
         request.options, planned.file, extension=planned.checked.prepared.extension, carried=planned.carried

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.app.restore.applications import forecast_restore
-from orchestrator.app.restore.checks import CheckedRestore, check_restore
+from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost, compute_cost, count_copy, kept_keys, without_kept
 from orchestrator.app.restore.leaders import forecast_leaders, refuse_endangered
 from orchestrator.app.restore.live_state import has_work_or_data
@@ -19,7 +19,6 @@ from orchestrator.app.session.checking import restore_method
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.edit_keys import encrypts_workloads, pin_keys, unlock
 from orchestrator.app.session.ids import laptop_name, new_run_id
-from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.old_workers import compare_with_nodes
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan
@@ -74,17 +73,15 @@ class PlannedRestore:
     carried: bytes = b""
 
 
-async def make_plan(request: PlanRequest, source: ReadableSnapshot, session: Session) -> PlannedRestore:
-    """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made."""
+async def plan_checked(checked: CheckedRestore, session: Session) -> PlannedRestore:
+    """Build the plan of a restore. Raises RefusedError if the forecast finds a blocker."""
     cluster = await session.cluster()
-    prepared = await request.prepare(source, cluster)
-    with prepared.assuming(cluster):
-        checked = await check_restore(prepared, cluster)
-        forecast = await forecast_checked(checked, session)
-        findings = [apply_overrides(finding, request.overrides) for finding in forecast.effects.findings]
-        refuse_blocked(findings)
-        findings += refuse_endangered(forecast.effects.applications.leaders or (), request.overrides)
-        return await plan_forecast(checked, forecast, session, new_run_id(cluster.clock), findings)
+    overrides = checked.prepared.request.overrides
+    forecast = await forecast_checked(checked, session)
+    findings = [apply_overrides(finding, overrides) for finding in forecast.effects.findings]
+    refuse_blocked(findings)
+    findings += refuse_endangered(forecast.effects.applications.leaders or (), overrides)
+    return await plan_forecast(checked, forecast, session, new_run_id(cluster.clock), findings)
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,7 +18,6 @@ from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import describe_blockers, suggest_past_blockers
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest
-from orchestrator.app.sources.archives import NoArchiveError, find_archive
 from orchestrator.core.applications.scope import RUN_AT_ONCE, Purpose
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.key_trial import key_blockers
@@ -32,11 +31,12 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Phase, StrategyName
 from orchestrator.core.model.rebuild import Move, Rebuild
 from orchestrator.core.model.settings import PlannedSettings
-from orchestrator.core.plans.restore import RestorePlanner
 from orchestrator.core.settings.since_snapshot import compare_with_snapshot
 from orchestrator.errors import Change, NextStep, RefusedError, UsageError, suggest_retry, suggest_variant
 from orchestrator.etcd.snapshot import SnapshotFacts
 lazy from orchestrator.app.sources.archived_keys import describe_archived_keys
+lazy from orchestrator.app.sources.archives import NoArchiveError, find_archive
+lazy from orchestrator.core.plans.restore import RestorePlanner
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,7 +9,7 @@ import contextlib
 import logging
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
@@ -24,6 +24,7 @@ from orchestrator.app.runs.hooks import find_local_hook, local_hook_runner
 from orchestrator.app.runs.leaders import halt_on_changed_leaders, refuse_changed_leaders
 from orchestrator.app.runs.next_backup import look_for_missing_schedule, suggest_backup
 from orchestrator.app.runs.notify import notify
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.runs.outage import down_before_run
 from orchestrator.app.runs.preload import preload
 from orchestrator.app.runs.push_sources import PushSources
@@ -82,27 +83,6 @@ lazy from orchestrator.core.report.runs.stored_report import make_report
 
 
 @dataclass(frozen=True, slots=True)
-class RunOptions:
-    """What the operator has chosen for an attempt.
-
-    Attributes:
-        volumes_done: Confirms the pause for the persistent volumes in advance.
-        limit_rate: The laptop's maximum upload rate, as typed.
-        identity: Decrypts the snapshot or the archive, if the attempt has to read it.
-        require_healthy: Makes a restore or a rollback fail unless the applications are confirmed to be ready.
-    """
-
-    volumes_done: bool = False
-    limit_rate: str = ""
-    identity: Path | None = None
-    require_healthy: bool = False
-
-    @property
-    def answers(self) -> frozenset[str]:
-        return frozenset(("--volumes-done",) if self.volumes_done else ())
-
-
-@dataclass(frozen=True, slots=True)
 class Attempt:
     """Where an attempt starts from.
 
@@ -116,7 +96,7 @@ class Attempt:
         carried: The live objects that the copy of the snapshot has, for the masters to keep.
     """
 
-    options: RunOptions = RunOptions()
+    options: RunOptions = field(default_factory=RunOptions)
     snapshot: Path | None = None
     number: int = 1
     past: Sequence[Event] = ()

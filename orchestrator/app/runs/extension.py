@@ -4,12 +4,12 @@ import asyncio
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.core.model.plan import Plan, Push
-from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.ports import PushSource
+lazy from orchestrator.app.runs.remake import remake_snapshot
+lazy from orchestrator.core.report.runs.result import CompletedRun
 
 
 @dataclass

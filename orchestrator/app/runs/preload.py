@@ -16,6 +16,7 @@ _MODULES = (
     "orchestrator.adapters.screen.result_tables",
     "orchestrator.app.runs.applications",
     "orchestrator.app.runs.outage",
+    "orchestrator.app.runs.remake",
     "orchestrator.app.runs.reports",
 )
 

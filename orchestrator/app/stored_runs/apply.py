@@ -7,8 +7,9 @@ from orchestrator.app.old_settings.preparation import ManifestTexts, planned_man
 from orchestrator.app.rebuild.preparation import planned_files
 from orchestrator.app.restore.commands import confirm_restore
 from orchestrator.app.restore.saved_plan import stale_plan_error
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.later_writes import empty_store
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.runs.remake import MissingSnapshotError, has_older_edits, remake_snapshot
 from orchestrator.app.runs.snapshot_copy import StaleCopyError
 from orchestrator.app.runs.takeover import find_predecessor

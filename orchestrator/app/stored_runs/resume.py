@@ -4,9 +4,10 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.push_source import FileSource
-from orchestrator.app.runs.execute import Attempt, RunOptions
+from orchestrator.app.runs.execute import Attempt
 from orchestrator.app.runs.history import lookup_run
 from orchestrator.app.runs.hooks import has_succeeded_unseen
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan
 from orchestrator.app.session.session import Session

@@ -14,11 +14,12 @@ from typing import Literal
 
 from orchestrator.app.old_settings.preparation import require_kept_manifests, returning_manifests, staged_replacements
 from orchestrator.app.put_back.undo import check_undo_put_back, plan_undo_put_back
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.history import lookup_run, require_run
 from orchestrator.app.runs.hooks import refuse_running_hook
 from orchestrator.app.runs.leaders import FailoverError
 from orchestrator.app.runs.listing import read_history
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.runs.outage import down_in_run
 from orchestrator.app.runs.stored_data import read_old_data
 from orchestrator.app.salvage.kept_files import FinishRun, describe_salvaged

@@ -30,6 +30,13 @@ try:
 finally:
     print("\\nmodules", *sorted(sys.modules))
 """
+_LOAD_REST_OF_RESTORE = """
+import sys
+from orchestrator.app.restore import commands
+for name in (*commands._PLANNER, commands._ENGINE):
+    __import__(name)
+print(*sys.modules)
+"""
 _INVENTORY = """
 format: 1
 cluster: prod-1
@@ -82,13 +89,17 @@ def test_verifying_a_local_file_loads_nothing_about_hosts() -> None:
     assert not ours(modules, "distros", "core.hosts", "core.model.plan", "core.objects", "core.plans", "app.runs")
 
 
-def test_a_plain_restore_starts_with_its_engine_and_no_other_feature(tmp_path: Path) -> None:
+def test_a_plain_restore_connects_before_it_loads_its_planner_and_without_other_features(tmp_path: Path) -> None:
     inventory = tmp_path / "cluster.yml"
     with socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
         inventory.write_text(_INVENTORY.format(port=refusing.getsockname()[1]))
         modules = modules_of("restore", "-i", str(inventory), "--snapshot", SNAPSHOT)
-    assert {"asyncssh", "orchestrator.engine.coordinator", "orchestrator.core.verification.evaluators"} <= modules
+    assert "asyncssh" in modules
+    assert not ours(modules, "app.restore.planning", "core.plans.restore", "engine.coordinator")
+
+    modules |= set(subprocess.check_output([sys.executable, "-c", _LOAD_REST_OF_RESTORE], text=True).split())
+    assert {"orchestrator.engine.coordinator", "orchestrator.core.verification.evaluators"} <= modules
     assert not modules & {"jinja2", "nacl"}
     assert not ours(modules, "core.diagnosis", "app.objects", "core.objects", "core.rehearsal", "app.runs.reports")
     assert not ours(modules, *OTHER_RESTORES)
@@ -123,12 +134,13 @@ def test_a_run_loads_what_its_end_needs_before_it_changes_anything() -> None:
     program = """
 import sys
 from types import SimpleNamespace
-from orchestrator.app.runs import execute
+from orchestrator.app.runs import execute, extension
 from orchestrator.cli import exit, restore
 execute.preload(SimpleNamespace(key_fingerprints={}, leaders=(), authorities=()))
 before = set(sys.modules)
-for name in list(vars(execute)):
-    getattr(execute, name)  # resolves a lazy import
+for module in (execute, extension):
+    for name in list(vars(module)):
+        getattr(module, name)  # resolves a lazy import
 exit.CompletedRun, exit.record_down_components, restore.print_result
 print(*set(sys.modules) - before)
 """

@@ -23,7 +23,8 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.backups.secrets import store_secrets_archive
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.put_back.command import plan_put_back
-from orchestrator.app.runs.execute import Attempt, RunOptions, run_plan
+from orchestrator.app.runs.execute import Attempt, run_plan
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.locations import open_backup_store

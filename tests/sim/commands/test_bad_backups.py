@@ -6,7 +6,7 @@ import pytest
 
 from harness.wal import base_buckets, snapshot_bytes
 from orchestrator.app.rehearsal.backup_checks import check_backup
-from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.stored_runs.undo import UndoRequest, undo_run
 from orchestrator.core.checks import blockers

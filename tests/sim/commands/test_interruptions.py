@@ -7,8 +7,8 @@ import os
 import pytest
 
 from orchestrator.adapters.runs.journal import FileJournal, read_journal
-from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.runs.listing import read_status
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.app.stored_runs.resume import ResumeRequest, resume

@@ -10,7 +10,7 @@ from orchestrator.app.diagnosis import gather as diagnosis
 from orchestrator.app.join import command as join
 from orchestrator.app.restore import advice, applications, commands, planning
 from orchestrator.app.runs import listing
-from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.optional import OptionalWorkExecutor, Unavailable, optional
 from orchestrator.core import timeouts
 from orchestrator.core.model.check_name import Check

@@ -8,7 +8,7 @@ import pytest
 
 from harness.wal import base_buckets, snapshot_bytes
 from orchestrator.adapters.clock import SystemClock
-from orchestrator.app.restore.planning import make_plan
+from orchestrator.app.restore.commands import make_plan
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot

@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from orchestrator.app.restore.planning import make_plan
+from orchestrator.app.restore.commands import make_plan
 from orchestrator.app.restore.source import load_source
-from orchestrator.app.runs.execute import RunOptions
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.stored_runs import apply
 from orchestrator.core.backups.locations import HostLocation
 from orchestrator.core.checks.bump import AUTO_REVISIONS
