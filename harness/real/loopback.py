@@ -2,9 +2,10 @@
 
 import contextlib
 import json
+import signal
 import subprocess
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -43,7 +44,10 @@ users:
 class ControlPlane:
     """A context manager that runs a cluster with a complete API and working controllers, but no nodes."""
 
-    def __init__(self, folder: Path, programs: Mapping[str, Path], *api_options: str) -> None:
+    def __init__(
+        self, folder: Path, programs: Mapping[str, Path], *api_options: str, controller_options: Sequence[str] = ()
+    ) -> None:
+        self._controller_options = controller_options
         self.folder, self.programs, self._api_options = folder, programs, api_options
         self.etcd_port, self._peer_port, self.port, self._manager_port = free_ports(4)
         self.kubeconfig = folder / "admin.conf"
@@ -89,6 +93,16 @@ class ControlPlane:
         controllers.terminate()
         controllers.wait()
 
+    @contextlib.contextmanager
+    def paused_controllers(self) -> Iterator[None]:
+        """Keep the controllers from reacting to what the block writes. They need `--leader-elect=false` for that."""
+        _, _, controllers = self._processes
+        controllers.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            controllers.send_signal(signal.SIGCONT)
+
     @property
     def etcd_options(self) -> list[str]:
         client, peer = (f"http://127.0.0.1:{port}" for port in (self.etcd_port, self._peer_port))
@@ -122,6 +136,7 @@ class ControlPlane:
             *(f"--kubeconfig={self.kubeconfig}", f"--secure-port={self._manager_port}"),
             *("--bind-address=127.0.0.1", f"--root-ca-file={pki}/ca.crt", "--controllers=*"),
             f"--service-account-private-key-file={pki}/accounts.key",
+            *self._controller_options,
         )
 
     def _start(self, program: Path, *options: str) -> None:

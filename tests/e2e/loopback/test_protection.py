@@ -2,32 +2,22 @@
 
 import json
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from hashlib import sha256
 
 import pytest
 
-from harness import snapshots
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
-from orchestrator.adapters.replay.files import write_parts
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.core.applications.forecast import ApplicationForecast, forecast_applications
-from orchestrator.core.applications.forecast_input import ForecastInput
+from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.live_evidence import LiveEvidence
-from orchestrator.core.applications.scope import CopyScope
-from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectKind, WriteKind
-from orchestrator.core.model.copy_edits import ordered_writes
-from orchestrator.core.model.replay import CONFIRMED_TRANSACTION
-from orchestrator.etcd.amend import amend
-from orchestrator.kubernetes.outline_store import index_outlines
+from tests.e2e.loopback.batch import objects_of, restored_plane, wait
 
 pytestmark = pytest.mark.full
 
-LIMIT_S = 150
-"""The restored controllers wait for the old leader's Lease, and a CronJob for the next minute."""
 DRIVER = "disks.example.com"
 DISK = f"kubernetes.io/csi/{DRIVER}^disk-1"
 FINALIZER = "external-attacher/disks-example-com"
@@ -84,14 +74,6 @@ def attachment_on(node):
     return "volumeattachment/csi-" + sha256(f"disk-1{DRIVER}{node}".encode()).hexdigest()
 
 
-def wait(condition):
-    deadline = time.monotonic() + LIMIT_S
-    while not (result := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.5)
-    return result
-
-
 def deploy(cluster):
     managed = {"volumes.kubernetes.io/controller-managed-attach-detach": "true"}
     for node in ("old", "new"):
@@ -131,6 +113,7 @@ def work(cluster):
     (victim,) = cluster.pods_of("victim")
     cluster.patch(f"pod/{victim}", status={"phase": "Failed"})
     cluster.plane.kubectl("wait", "--for=condition=Failed", "job/victim")
+    cluster.plane.kubectl("create", "secret", "generic", "token", "--from-literal=token=new")
     for cron_job in ("token", "nightly", "pruned"):
         (run,) = cluster.runs_of(cron_job)
         cluster.finish(*cluster.pods_of(run))
@@ -165,18 +148,10 @@ def restored(tmp_path_factory):
         final_status = cluster.get(f"job/{runs['nightly']}")["status"]
         shard = cluster.get(f"pod/{cluster.pods_of('shards')[1]}")["metadata"]
         current = open_snapshot(plane.snapshot(folder / "today.db"))
-    snapshot = index_outlines(backup.keys, b"/registry/")
-    live = index_outlines(current.keys, b"/registry/")
+    evidence = LiveEvidence().current(objects_of(current))
     pods_by_node = {"old": [HostPod(shard["uid"], "default", shard["name"], ("container",))]}
-    evidence = LiveEvidence().current(live)
-    forecast_input = ForecastInput(snapshot, time.time(), evidence, pods_by_node=pods_by_node, stopped_s=time.time())
-    forecast = forecast_applications(replace(forecast_input, scope=CopyScope(corrections=True, protections=True)))
-    amendment = amend(backup, new_values(ordered_writes(forecast.placement, forecast.writes, None), snapshot, live), 0)
-    write_parts(folder / "copy.db", amendment.file_parts(CONFIRMED_TRANSACTION))
-
-    plane = ControlPlane(tmp_path_factory.mktemp("after"), programs)
-    snapshots.restore(folder / "copy.db", snapshots.members("default")[0], plane.folder / "etcd", "token")
-    with plane:
+    fields = {"pods_by_node": pods_by_node, "stopped_s": time.time()}
+    with restored_plane(tmp_path_factory.mktemp("after"), programs, backup, evidence, **fields) as (plane, forecast):
         cluster = Cluster(plane)
         cluster.create("batch/v1", "Job", "sign-of-life", spec={"template": BATCH})
         wait(lambda: cluster.pods_of("sign-of-life"))
