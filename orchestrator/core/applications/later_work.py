@@ -27,7 +27,7 @@ from orchestrator.core.text import format_utc, join_names
 from orchestrator.core.times import to_unix_time
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.outline_store import OutlineStore
-from orchestrator.kubernetes.outlines import Outline
+from orchestrator.kubernetes.outlines import Outline, is_terminating
 from orchestrator.kubernetes.registry import parse_key
 
 _MAX_RANGES = 128
@@ -172,16 +172,13 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
     """Keep the PVs that the restored data lacks."""
     writes = []
     gaps = []
-    deferred = plan.protection.deferred if plan.protection else ()
-    superseded = {write.name: write for write in deferred if write.kind is WriteKind.RETAIN_VOLUME and write.argument}
+    rebound = _rebound_pvcs(restored, recorded)
     lacking = [f"PV {name}" for name in recorded.names(VOLUME) if recorded.is_locked(VOLUME, name)]
     for name, volume in recorded.items(VOLUME):
         pvc = pvc_name(volume)
-        if name not in restored.names(VOLUME) and volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(
-            plan
-        ):
-            is_released = volume.status.phase in ("Released", "Failed")
-            write = superseded.get(name) or keep_volume(name, volume, is_released=is_released)
+        is_newer = volume.metadata.creationTimestamp.seconds >= _oldest_newer_volume_s(plan)
+        if is_newer and name not in restored.names(VOLUME):
+            write = keep_volume(name, volume, is_released=_is_released(volume), has_older_volume=pvc in rebound)
             if write and lacks_key([write], restored, recorded):
                 gaps.append(f"PV {name} of PVC {pvc} was not kept, because its encryption key is missing")
                 lacking.append(f"PV {name}")
@@ -194,6 +191,7 @@ def later_volumes(plan: Plan, restored: OutlineStore, recorded: OutlineStore) ->
 
 def later_bindings(restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
     """Reserve the PVs that are free in the restored data, and have been bound since. No controller may have started."""
+    rebound = _rebound_pvcs(restored, recorded)
     writes = []
     gaps = []
     lacking = []
@@ -201,7 +199,8 @@ def later_bindings(restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
         stored = restored.get(VOLUME, name)
         if stored is None or pvc_name(stored) or not pvc_name(volume):
             continue
-        write = keep_volume(name, volume, is_released=volume.status.phase in ("Released", "Failed"))
+        has_older_volume = pvc_name(volume) in rebound
+        write = keep_volume(name, volume, is_released=_is_released(volume), has_older_volume=has_older_volume)
         if write and can_write([write], restored, recorded):
             writes.append(write)
             continue
@@ -209,6 +208,22 @@ def later_bindings(restored: OutlineStore, recorded: OutlineStore) -> LaterWork:
         if write and lacks_key([write], restored, recorded):
             lacking.append(f"PV {name}")
     return LaterWork(writes=tuple(writes), gaps=tuple(gaps), lacking_keys=tuple(lacking))
+
+
+def _rebound_pvcs(restored: OutlineStore, recorded: OutlineStore) -> set[str]:
+    """Return the PVCs that get their older PVs back. The records have such a PV, because it has been released."""
+    pvcs = set()
+    for name, volume in recorded.items(VOLUME):
+        stored = restored.get(VOLUME, name)
+        if stored is None or _is_released(stored) or stored.metadata.uid != volume.metadata.uid:
+            continue
+        if pvc_name(volume) in ("", pvc_name(stored)) and not is_terminating(volume):
+            pvcs.add(pvc_name(stored))
+    return pvcs
+
+
+def _is_released(volume: Outline) -> bool:
+    return volume.status.phase in ("Released", "Failed")
 
 
 def describe_unreserved(name: str, recorded: OutlineStore) -> str:

@@ -181,11 +181,9 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:
     """Return the write that copies a live PV into the restored data, or None if its data is not needed."""
     assert forecast_input.live is not None
-    write = keep_volume(name, live_object, is_released=_has_lost_pvc(forecast_input.live, live_object))
-    if write and write.kind is WriteKind.RESERVE_VOLUME and _gets_older_volume(forecast_input, write.argument, name):
-        # A reservation would give this PV to the PVC if that is recreated again, although the older data is wanted.
-        return write.model_copy(update={"kind": WriteKind.RETAIN_VOLUME})
-    return write
+    is_released = _has_lost_pvc(forecast_input.live, live_object)
+    has_older_volume = _gets_older_volume(forecast_input, pvc_name(live_object), name)
+    return keep_volume(name, live_object, is_released=is_released, has_older_volume=has_older_volume)
 
 
 def _gets_older_volume(forecast_input: ForecastInput, pvc: str, newer: str) -> bool:
@@ -203,13 +201,17 @@ def _gets_older_volume(forecast_input: ForecastInput, pvc: str, newer: str) -> b
     return has_same_data and not is_terminating(live_object)
 
 
-def keep_volume(name: str, live_object: Outline, *, is_released: bool) -> ProtectiveWrite | None:
+def keep_volume(
+    name: str, live_object: Outline, *, is_released: bool, has_older_volume: bool
+) -> ProtectiveWrite | None:
     pvc = pvc_name(live_object)
     if not pvc:
         return None
     write = ProtectiveWrite(kind=WriteKind.RETAIN_VOLUME, name=name, is_from_live=True, old_policy=_policy(live_object))
     if not is_released:
-        return write.model_copy(update={"kind": WriteKind.RESERVE_VOLUME, "argument": pvc})
+        # If the PVC gets its older PV back, recreating it for this one would undo the restore.
+        kind = WriteKind.RETAIN_VOLUME if has_older_volume else WriteKind.RESERVE_VOLUME
+        return write.model_copy(update={"kind": kind, "argument": pvc})
     # A released volume stays released. Its PVC's name may belong to another volume by now.
     return None if _is_reclaimed(live_object) else write
 

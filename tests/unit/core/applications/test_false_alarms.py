@@ -3,9 +3,8 @@
 import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications
-from orchestrator.core.applications.later_work import later_volumes
+from orchestrator.core.applications.later_work import later_bindings, later_volumes
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
-from orchestrator.core.model.applications import Protection
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.runs.health import health_lines
 from orchestrator.core.report.runs.waiting import waiting_error
@@ -48,13 +47,14 @@ def test_a_newer_pv_is_reserved_only_if_the_older_one_is_gone(old, is_reserved, 
     assert "pv/new" in command
 
 
-def test_a_saved_plan_only_retains_it_too():
-    forecast, _ = protect(forecast_input(BEFORE, [OLD, *RECREATED], is_saved=True))
-    plan = builders.plan().model_copy(update={"protection": Protection(base_sha256="0", deferred=forecast.deferred)})
+@pytest.mark.parametrize(("old", "kind"), [([OLD], "retain-volume"), ([], "reserve-volume")])
+def test_the_same_holds_after_the_plan(old, kind):
+    recorded = store([*old, *RECREATED])
 
-    (write,) = later_volumes(plan, store(BEFORE), store(RECREATED)).writes
+    (created,) = later_volumes(builders.plan(), store(BEFORE), recorded).writes
+    (bound,) = later_bindings(store([*BEFORE, volume("new")]), recorded).writes
 
-    assert write.kind == "retain-volume"
+    assert created.kind == bound.kind == kind
 
 
 def webhook(client=None, **fields):
