@@ -64,8 +64,8 @@ OLDEST = Versions("1.33.4", "3.5.21")
 
 Debian's etcd will not do: its database keeps promoted members as learners, so 3.6 refuses to start on it.
 """
-OLDEST_SUPPORTED = Versions("1.20.3")
-"""Only its control plane is tested, on loopback. It needs micromamba too."""
+OLD_CONTROLLERS = Versions("1.20.3")
+"""The last release whose CronJobs give up. Only its control plane is tested, on loopback. It needs micromamba too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +169,7 @@ def _install_from_conda(version: str, folder: Path) -> bool:
 
 
 def _compile(source: Source, folder: Path) -> None:
-    if source.version in (OLDEST.kubernetes, OLDEST_SUPPORTED.kubernetes):
+    if source.version in (OLDEST.kubernetes, OLD_CONTROLLERS.kubernetes):
         raise NoBuildError(f"Kubernetes {source.version} comes only from conda-forge, and needs micromamba on PATH")
     if not shutil.which("go"):
         raise NoBuildError(f"building {source.names[0]} needs Go 1.27 or newer on PATH")

@@ -27,7 +27,7 @@ from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, is_terminating
 
 _MAX_MISSED_RUNS = 100
-"""With more, the controller of Kubernetes 1.20 never starts a CronJob again."""
+"""With more, the controller up to Kubernetes 1.20 never starts a CronJob again."""
 _RESTORE_S = 2 * 3600
 """Further runs are missed until the controllers start."""
 

@@ -38,7 +38,7 @@ class JobTraces:
         match = _SCHEDULED_POD.fullmatch(pod.name)
         if match is None:
             return
-        is_in_seconds = len(match[2]) == 10  # as in Kubernetes 1.20
+        is_in_seconds = len(match[2]) == 10  # up to Kubernetes 1.20
         run_s = int(match[2]) if is_in_seconds else 60 * int(match[2])
         # People name their own Jobs after `date +%s` too, but seldom on the minute.
         is_scheduled = run_s % 60 == 0 or self._has_old_controllers

@@ -91,8 +91,12 @@ def later_work_at_stake(planned: RestoredObjects, written: Collection[ObjectKey]
 
 def writable_namespaces(roles: JobRoles, resource: str) -> set[str | None]:
     """Return where any Job may write a resource. None stands for everywhere."""
-    naming = {role for role, rules in roles.rules.items() if any(names_resource(rule, resource) for rule in rules)}
-    return {grant.namespace for grants in roles.grants.values() for grant in grants if grant.role in naming}
+    naming = set()
+    for role, rules in roles.rules.items():
+        if any(names_resource(rule, resource) for rule in rules):
+            naming.add(role)
+    grants = [*of_subject for of_subject in roles.grants.values()]
+    return {grant.namespace for grant in grants if grant.role in naming}
 
 
 def _changes(

@@ -25,7 +25,7 @@ def is_withdrawn(forecast_input: ForecastInput, cron_job: str) -> bool:
 def scheduled_run_outcome(forecast_input: ForecastInput, traces: JobTraces, cron_job: str, run_s: int) -> RunOutcome:
     if is_withdrawn(forecast_input, cron_job):
         return RunOutcome.WITHDRAWN
-    names = (f"{cron_job}-{run_s // 60}", f"{cron_job}-{run_s}")  # Kubernetes 1.20 counts in seconds
+    names = (f"{cron_job}-{run_s // 60}", f"{cron_job}-{run_s}")  # up to Kubernetes 1.20, in seconds
     for name in names:
         if not forecast_input.is_deleted("Job", name):
             job = forecast_input.live_object("Job", name)

@@ -31,7 +31,7 @@ NEEDED_TOOLS = frozenset(
         "sha256sum",
     )
 ) | frozenset(("sleep", "stat", "sync", "systemctl", "tail", "timeout", "touch", "truncate"))
-OLDEST_SUPPORTED_VERSIONS = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
+OLD_CONTROLLERS_VERSIONS = {"systemd": (219, 0), "coreutils": (8, 22), "util-linux": (2, 23)}
 """The oldest supported versions of the system tools, which are those in Red Hat 7 and Amazon Linux 2.
 
 A host script that uses an option of a newer version always has a fallback.
@@ -128,8 +128,8 @@ def _check_system_tools(host: Host, facts: HostFacts) -> Iterator[Finding]:
     versions = facts.machine.versions
     old = [
         f"{name} {versions[name][0]}.{versions[name][1]}"
-        for name in OLDEST_SUPPORTED_VERSIONS
-        if name in versions and versions[name] < OLDEST_SUPPORTED_VERSIONS[name]
+        for name in OLD_CONTROLLERS_VERSIONS
+        if name in versions and versions[name] < OLD_CONTROLLERS_VERSIONS[name]
     ]
     if old:
         yield warn(

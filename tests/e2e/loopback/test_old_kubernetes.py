@@ -6,7 +6,7 @@ from datetime import UTC
 
 import pytest
 
-from harness.real.build import OLDEST_SUPPORTED, build_kubernetes
+from harness.real.build import OLD_CONTROLLERS, build_kubernetes
 from harness.real.loopback import ControlPlane
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.applications.live_evidence import LiveEvidence
@@ -30,7 +30,7 @@ class History:
 
 @pytest.fixture(scope="module")
 def history(tmp_path_factory):
-    programs = build_kubernetes(OLDEST_SUPPORTED)
+    programs = build_kubernetes(OLD_CONTROLLERS)
     folder = tmp_path_factory.mktemp("before")
     slot_s = time.time() // 60 * 60 - 600
     with pytest.MonkeyPatch.context() as patch:

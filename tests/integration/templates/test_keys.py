@@ -13,9 +13,11 @@ from orchestrator.core.cost.comparison import KeyComparison
 from orchestrator.core.cost.live_keys import FIRST_KEY, KeyPage, key_page_query, newest_serving_member, read_key_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import client_values, read_response_body
+from orchestrator.core.hosts.replaced_pods import directory_request, written_keys, written_keys_request
 from orchestrator.core.model.cost import ChangeKind
 from orchestrator.etcd.keyindex import KeyIndex
-from orchestrator.etcd.members import ResponseError
+from orchestrator.etcd.members import ResponseError, parse_reads
 from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost
 from tests.support.builders import altered, masters
 
@@ -77,6 +79,24 @@ def test_paged_keys_show_exactly_the_changes_since_snapshot(host: FakeHost, memb
         ("pods", "created", ("a \"quoted\" 'name'",)),
     }
     assert sum(row.changes(change).total for row in rows for change in ChangeKind) == 4
+
+
+def test_a_master_records_the_keys_that_jobs_could_have_written(host: FakeHost, member: Member) -> None:
+    facts = facts_of(member)
+    snapshots.put(member, "/registry/secrets/shop/before", b"correct horse")
+    revision = query_page(host, facts).revision
+    later = {b"/registry/secrets/shop/token", b"/registry/example.com/widgets/shop/w", b"/registry/services/specs/a/b"}
+    for key in (*later, b"/registry/services/endpoints/a/b"):
+        snapshots.put(member, key.decode(), b"correct horse")
+    request = written_keys_request("/registry/", ["secrets", "services", "widgets.example.com"], revision)
+    values = {**client_values(facts.member.config), "request": directory_request("/registry/", "pods")}
+    host.hold()
+
+    assert host.act("down/replaced.sh", **values, written=request).returncode == 0
+
+    record = (host.folder / "written").read_bytes()
+    assert written_keys([record]) == later
+    assert not any(parse_reads(read_response_body(record)).values())
 
 
 @WITHOUT_APPLETS
