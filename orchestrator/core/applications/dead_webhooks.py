@@ -5,8 +5,6 @@ The restore has not broken these. Nothing is known of a webhook with a URL, or w
 
 from collections.abc import Iterator
 
-from orchestrator.core.applications.forecast_input import ForecastInput
-from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.services import ready_endpoints
 from orchestrator.core.model.applications import DeadWebhook
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -17,22 +15,13 @@ _RESOURCES = {
 }
 
 
-def dead_webhooks(forecast_input: ForecastInput, groups: PodGroups) -> list[DeadWebhook]:
-    stored = unserved_webhooks(forecast_input.snapshot)
-    if not stored:
+def dead_webhooks(snapshot: OutlineStore, live: OutlineStore | None) -> list[DeadWebhook]:
+    """Without live objects there are none: someone may have deleted the webhook, which the restore brings back."""
+    stored = unserved_webhooks(snapshot)
+    if live is None or not stored:
         return []
-    if forecast_input.live is not None:
-        live = unserved_webhooks(forecast_input.live)
-        return [webhook for webhook in stored if webhook in live]
-    if forecast_input.silent_nodes or not forecast_input.pods_by_node:
-        return []
-    # Only a pod could have brought one back to life.
-    with_newer_pods = {pod.namespace for group in groups.by_workload.values() for pod in group.newer}
-    return [
-        webhook
-        for webhook, service in stored.items()
-        if service.partition("/")[0] not in with_newer_pods and not _has_addresses(forecast_input.snapshot, service)
-    ]
+    still_unserved = unserved_webhooks(live)
+    return [webhook for webhook in stored if webhook in still_unserved]
 
 
 def unserved_webhooks(store: OutlineStore) -> dict[DeadWebhook, str]:
@@ -60,9 +49,3 @@ def _may_serve(store: OutlineStore, name: str) -> bool:
     if service is None or endpoints is None:  # it is unreadable, or has no selector
         return True
     return any(subset.addresses for subset in endpoints.subsets)
-
-
-def _has_addresses(store: OutlineStore, service: str) -> bool:
-    """Return whether a Service has pods, which may have become ready since."""
-    endpoints = store.get("Endpoints", service)
-    return endpoints is not None and bool(endpoints.subsets)

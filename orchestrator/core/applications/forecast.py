@@ -154,7 +154,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
         work = work_at_stake(forecast_input.snapshot, forecast_input.live)
     dead: Sequence[DeadWebhook] = ()
     with failures.examining("the webhooks' backends"):
-        dead = dead_webhooks(forecast_input, groups)
+        dead = dead_webhooks(forecast_input.snapshot, forecast_input.live)
     endpoints = ServiceForecast(forecast_input, groups)
     harms = [
         *service_harms(endpoints.services),

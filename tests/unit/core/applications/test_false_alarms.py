@@ -14,7 +14,6 @@ from tests.unit.core.applications.objects import (
     forecast_input,
     plan_of,
     protect,
-    running,
     store,
     stored,
     volume,
@@ -71,23 +70,20 @@ UNREADY = {"notReadyAddresses": [{}]}
 
 
 @pytest.mark.parametrize(
-    ("snapshot", "live", "pods", "was_dead"),
+    ("snapshot", "live", "was_dead"),
     [
-        pytest.param([webhook()], [webhook()], None, True, id="no Service"),
-        pytest.param([webhook(), *service()], [webhook(), *service()], None, True, id="no pod"),
-        pytest.param([webhook(), *service(UNREADY)], [webhook(), *service(READY)], None, False, id="it was starting"),
-        pytest.param([webhook(), *service(READY)], [webhook()], None, False, id="removed since"),
-        pytest.param([webhook()], [], None, False, id="mended by deleting it"),
-        pytest.param([webhook()], [webhook(failurePolicy="Ignore")], None, False, id="mended by ignoring it"),
-        pytest.param([webhook({"url": "a"})], [webhook({"url": "a"})], None, False, id="a URL"),
-        pytest.param([webhook()], None, [], True, id="the hosts show no newer pod"),
-        pytest.param([webhook()], None, [running("guard-1")], False, id="a newer pod may serve it"),
-        pytest.param([webhook(), *service(UNREADY)], None, [], False, id="its pod may be ready by now"),
-        pytest.param([webhook()], None, None, False, id="nothing is known"),
+        pytest.param([webhook()], [webhook()], True, id="no Service"),
+        pytest.param([webhook(), *service()], [webhook(), *service()], True, id="no pod"),
+        pytest.param([webhook(), *service(UNREADY)], [webhook(), *service(READY)], False, id="it was starting"),
+        pytest.param([webhook(), *service(READY)], [webhook()], False, id="removed since"),
+        pytest.param([webhook()], [], False, id="mended by deleting it"),
+        pytest.param([webhook()], [webhook(failurePolicy="Ignore")], False, id="mended by ignoring it"),
+        pytest.param([webhook({"url": "a"})], [webhook({"url": "a"})], False, id="a URL"),
+        pytest.param([webhook()], None, False, id="nothing is known"),
     ],
 )
-def test_a_webhook_must_be_dead_in_the_snapshot_and_before_the_restore(snapshot, live, pods, was_dead):
-    applications = forecast_applications(forecast_input(snapshot, live, pods)).applications
+def test_a_webhook_must_be_dead_in_the_snapshot_and_before_the_restore(snapshot, live, was_dead):
+    applications = forecast_applications(forecast_input(snapshot, live, [])).applications
 
     assert bool(applications.dead_webhooks) is was_dead
     assert applications.after_rollback().dead_webhooks == applications.dead_webhooks
