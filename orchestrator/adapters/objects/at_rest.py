@@ -43,7 +43,7 @@ _QUOTED_CONTENT = re.compile(r"(?:(?<=alias)|(?<=anchor)|(?<=handle)) '.*|(?<=th
 
 
 class DecryptionError(ObjectError):
-    """An object is encrypted at rest, and none of the available keys decrypts it."""
+    """An object is encrypted with a local key, and none of the available keys decrypts it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +102,7 @@ class EncryptionKeys:
             return value
         provider, name = encryption
         if provider == "kms":
-            raise DecryptionError(
+            raise ObjectError(
                 f"the object is encrypted at rest by the KMS provider {name}, and only it has the key: restore the "
                 "snapshot into a spare cluster whose API server reaches that provider, and read the object there"
             )

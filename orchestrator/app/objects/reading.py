@@ -37,7 +37,7 @@ class SnapshotObject:
         value: The object's content, as the API server would return it.
         unknown: The fields that could not be decoded because they come from a newer Kubernetes.
         fault: The reason why the object could not be decoded at all. If there is a fault, ``value`` is empty.
-        needs_key: Whether the fault is that none of the available encryption keys can decrypt the object.
+        needs_key: Whether another local encryption key could decrypt the object. With KMS, none can.
     """
 
     key: ObjectKey

@@ -23,6 +23,7 @@ from orchestrator.core.checks.returning_files import (
     has_usable_keys,
     without_retired_keys,
 )
+from orchestrator.core.hosts.encryption import EncryptionRule
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values
 from orchestrator.core.model.call import Script
@@ -33,7 +34,16 @@ from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import OrchestratorError, UnverifiedError
 from orchestrator.kubernetes.contents import ContentsReader
 
-ReadFile = Callable[[str, str], Awaitable[str | None]]
+
+@dataclass(frozen=True, slots=True)
+class WithheldFile:
+    """An encryption configuration that sudo would log. Only its host's summary is known, which has no secret."""
+
+    error: WithheldKeysError
+    rules: tuple[EncryptionRule, ...] | None
+
+
+ReadFile = Callable[[str, str], Awaitable[str | WithheldFile | None]]
 """Takes a host and a path, and returns the text that the file will have, or None if there is none."""
 
 
@@ -72,14 +82,14 @@ async def check_replaced_files(
             what = f"etcd runs on {facts.volume.open_member}, but the other manifest would start it on other data"
             findings.append(block(Check.DATA_VOLUME, host, what, "use an archive from after the data was moved"))
         if facts.api.encryption in changed:
-            try:
-                text = await read(host, facts.api.encryption)
-            except WithheldKeysError as error:
-                text = None
-                findings.append(_untried(host, error))
-            after[host] = _with_encryption(facts, text)
-            if text:
-                findings += await trial.check(host, text)
+            content = await read(host, facts.api.encryption)
+            if isinstance(content, WithheldFile):
+                after[host] = _with_encryption(facts, content.rules)
+                findings.append(_untried(host, content.error))
+            else:
+                after[host] = _with_encryption(facts, read_encryption_rules(content or ""))
+                if content:
+                    findings += await trial.check(host, content)
         elif facts.api.is_installed and manifests[host]:
             findings += await trial.check(host, None)
     data_by_host = await read_all_stored_data(cluster, after, "the current data")
@@ -94,13 +104,15 @@ async def check_replaced_files(
 async def _read_manifests(cluster: Cluster, host: str, paths: Collection[str], read: ReadFile) -> dict[str, str]:
     texts = {}
     for path in paths:
-        if is_manifest(path, cluster.inventory.host(host).paths.manifests) and (text := await read(host, path)):
-            texts[posixpath.basename(path)] = text
+        if is_manifest(path, cluster.inventory.host(host).paths.manifests):
+            text = await read(host, path)
+            if text and isinstance(text, str):
+                texts[posixpath.basename(path)] = text
     return texts
 
 
-def _with_encryption(facts: HostFacts, text: str | None) -> HostFacts:
-    trust = replace(facts.member.trust, encryption=read_encryption_rules(text or ""))
+def _with_encryption(facts: HostFacts, rules: tuple[EncryptionRule, ...] | None) -> HostFacts:
+    trust = replace(facts.member.trust, encryption=rules)
     return replace(facts, member=replace(facts.member, trust=trust))
 
 

@@ -4,15 +4,18 @@ import asyncio
 from collections.abc import Mapping
 
 from orchestrator.app.put_back.choice import is_manifest
-from orchestrator.app.put_back.fit import check_replaced_files
+from orchestrator.app.put_back.fit import WithheldFile, check_replaced_files
 from orchestrator.app.put_back.units import refuse_running
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
-from orchestrator.app.session.sudo_log import require_unlogged, warn_of_sudo_log
+from orchestrator.app.session.sudo_log import WithheldKeysError, require_unlogged, warn_of_sudo_log
 from orchestrator.core.backups.host_changes import parse_host_paths
 from orchestrator.core.backups.host_files import FileKind
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.parse_member import parse_trust
+from orchestrator.core.model.call import Script
+from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.put_back import PutBackUndoPlanner, saved_path, stopped_units, written_paths
@@ -51,18 +54,28 @@ async def check_undo_put_back(
 ) -> tuple[Finding, ...]:
     """Check the files that the put-back has set aside against the data, which may have been replaced since."""
 
-    async def read_saved(host: str, path: str) -> str | None:
+    async def read_saved(host: str, path: str) -> str | WithheldFile | None:
+        saved = saved_path(path, undone.run)
         if is_manifest(path, cluster.inventory.host(host).paths.manifests):
             await warn_of_sudo_log(cluster, host)
         else:
-            await require_unlogged(cluster, host)
-        output = await cluster.query(host, query_script("recover/keys.sh", {"file": saved_path(path, undone.run)}))
-        if output.failure:
-            raise UnreachableError(f"{host}: cannot compare its files: {output.reason}", suggest_command("check"))
-        return output.text if output.exit_code == 0 else None
+            try:
+                await require_unlogged(cluster, host)
+            except WithheldKeysError as error:
+                values = {"prefix": facts_by_host[host].api.etcd_prefix, "encryption": saved}
+                summary = await _read_output(cluster, host, query_script("observe/member.sh", values))
+                return WithheldFile(error, parse_trust(parse_facts(summary or "")).encryption)
+        return await _read_output(cluster, host, query_script("recover/keys.sh", {"file": saved}))
 
     fit = await check_replaced_files(cluster, facts_by_host, _written_paths(cluster, undone), read_saved)
     return fit.findings
+
+
+async def _read_output(cluster: Cluster, host: str, script: Script) -> str | None:
+    output = await cluster.query(host, script)
+    if output.failure:
+        raise UnreachableError(f"{host}: cannot compare its files: {output.reason}", suggest_command("check"))
+    return output.text if output.exit_code == 0 else None
 
 
 def _written_paths(cluster: Cluster, plan: Plan) -> dict[str, tuple[str, ...]]:

@@ -49,6 +49,6 @@ async def require_unlogged(cluster: Cluster, host: str, *, even_in_doubt: bool =
 
 
 def inherit_consent(cluster: Cluster, plan: Plan) -> None:
-    """Let a stored plan read the keys from which it was made. `apply` and `resume` have no `--override`."""
+    """Let a stored plan read the keys from which it was made. `apply` has no `--override`, and `resume` needs none."""
     if Check.SUDO_LOG in plan.overrides or plan.format < _FIRST_FORMAT_THAT_ASKS:
         cluster.allows_logged_keys = True

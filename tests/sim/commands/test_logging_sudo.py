@@ -1,10 +1,13 @@
 """The masters' encryption keys pass through a sudo that logs its output only with `--override sudo-log`."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from harness.wal import base_buckets, open_buckets
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.put_back.fit import _KeyTrial
+from orchestrator.app.put_back.undo import check_undo_put_back
 from orchestrator.app.restore.commands import PreviewRequest, preview_restore
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.key_trial import EncryptedValues
@@ -12,9 +15,10 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.errors import RefusedError
 from orchestrator.kubernetes.store import ObjectStore
-from tests.sim.commands.at_rest import configure_keys, encrypt_everything
+from tests.sim.commands.at_rest import KMS, configure_keys, encrypt_everything
 from tests.sim.commands.shop import begin_work, finish_work
 from tests.sim.commands.site import simulate
+from tests.sim.commands.test_bad_backups import print_on_hosts
 from tests.sim.probes import PROBES
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 from tests.support.facts_text import facts_text
@@ -82,13 +86,13 @@ def test_saved_plan_keeps_the_override():
     simulate(story)
 
 
-def secret_snapshot():
-    return open_buckets(base_buckets([(SECRET, encrypt(SECRET, SECRET_JSON, OLD_KEY))]))
+def secret_snapshot(provider="aescbc"):
+    return open_buckets(base_buckets([(SECRET, encrypt(SECRET, SECRET_JSON, OLD_KEY, provider))]))
 
 
-async def recover_secret(_, session):
+async def recover_secret(provider, session):
     keys = await KeySource.open(None, session)
-    source = RecoverySource(ObjectStore(secret_snapshot().keys), keys.fetch)
+    source = RecoverySource(ObjectStore(secret_snapshot(provider).keys), keys.fetch)
     return await source.select(RecoveryRequest(("secrets",), ("shop",)))
 
 
@@ -97,9 +101,19 @@ def test_recover_refuses_if_it_needs_the_keys():
         configure_keys(site, rule(OLD_KEY))
         senders = with_sudo(site)
         with pytest.raises(RefusedError, match=ADVICE) as refusal:
-            await site._run(recover_secret, None)
+            await site._run(recover_secret, "aescbc")
         assert refusal.value.next_step.options == {"override": ["sudo-log"]}
         assert not senders
+
+    simulate(story)
+
+
+def test_recover_asks_for_no_keys_that_could_not_help():
+    async def story(site):
+        encrypt_everything(site, KMS)
+        with_sudo(site)
+        (secret,) = (await site._run(recover_secret, KMS)).unreadable
+        assert "KMS" in secret.reason
 
     simulate(story)
 
@@ -109,7 +123,7 @@ def test_recover_reads_the_keys_unless_their_logging_is_certain(rules):
     async def story(site):
         configure_keys(site, rule(OLD_KEY))
         with_sudo(site, rules)
-        assert (await site._run(recover_secret, None)).values
+        assert (await site._run(recover_secret, "aescbc")).values
 
     simulate(story)
 
@@ -127,6 +141,30 @@ def test_put_back_still_refuses_keys_that_fail_on_the_data():
         untried, *others = await site._run(try_other_keys, None)
         assert ADVICE in untried.what
         assert blockers(tuple(others))
+        assert not senders
+
+    simulate(story)
+
+
+@pytest.mark.parametrize(("saved_key", "is_blocked"), [("key1", False), ("key0", True)])
+def test_rollback_of_a_put_back_still_compares_the_names_of_the_keys(saved_key, is_blocked):
+    async def check_undo(_, session):
+        facts = (await session.connected.observe(["master-1"])).facts_by_host
+        return await check_undo_put_back(session.connected, Mock(run="earlier"), facts)
+
+    async def story(site):
+        configure_keys(site, rule(OLD_KEY))
+        senders = with_sudo(site)
+        site.patch.setattr("orchestrator.app.put_back.undo.written_paths", lambda *_: ("/keys.yaml",))
+        stored = "stored secrets/shop/ k8s:enc:aescbc:v1:key1:\nend of the database"
+        print_on_hosts(site, "observe/stored_data.sh", facts_text({"stored_objects": stored}))
+        rules = f"resources\nresource secrets\nproviders\nprovider aescbc\nname {saved_key}\nsecret 0123456789ab"
+        print_on_hosts(site, "observe/member.sh", facts_text({"encryption_rules": rules}))
+
+        findings = await site._run(check_undo, None)
+
+        assert any(ADVICE in finding.what for finding in findings)
+        assert bool(blockers(findings)) is is_blocked
         assert not senders
 
     simulate(story)
