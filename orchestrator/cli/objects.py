@@ -35,6 +35,7 @@ def ls(
     everywhere: AllNamespaces = False,
     at: options.At = "",
     wal: options.Wal = None,
+    override: options.SudoLog = "",
     inventory: options.OptionalInventory = None,
     identity: options.Identity = None,
     as_json: options.Json = False,

@@ -17,6 +17,7 @@ from orchestrator.errors import UsageError, suggest_external
 
 FILE, NAME, LOCATION = "FILE", "NAME", "LOCATION"
 """Placeholders for values in the help."""
+_REPLAY_OVERRIDES = ("unhashed", "sudo-log")
 
 
 def _validate_overrides(names: list[str] | None) -> list[str] | None:
@@ -36,6 +37,12 @@ def choice_validator(*names: str) -> Callable[[str], str]:
         return word
 
     return check
+
+
+def _validate_replay_overrides(names: list[str] | None) -> list[str] | None:
+    for name in names or ():
+        choice_validator(*_REPLAY_OVERRIDES)(name)
+    return names
 
 
 def _parsed_by(parse: Callable[[str], object]) -> Callable[[str], str]:
@@ -164,6 +171,16 @@ SudoLog = Annotated[  # `run_command` reads it, as it does for every `--override
         description="Read the masters' encryption keys even if sudo logs them.",
         callback=choice_validator("sudo-log"),
         autocompletion=complete.one_of("sudo-log"),
+    ),
+]
+ReplayOverride = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--override",
+        metavar=NAME,
+        description="`sudo-log` reads encryption keys that sudo logs; `unhashed` accepts a base without a sha256.",
+        callback=_validate_replay_overrides,
+        autocompletion=complete.one_of(*_REPLAY_OVERRIDES),
     ),
 ]
 EncryptionConfig = Annotated[

@@ -91,7 +91,7 @@ def replay(
     inventory: options.OptionalInventory = None,
     wal: options.Wal = None,
     etcd: options.Etcd = None,
-    override: options.Unhashed = "",
+    override: options.ReplayOverride = None,
     identity: options.Identity = None,
     host_timeout: options.HostTimeout = "",
     as_json: options.Json = False,
@@ -105,7 +105,7 @@ def replay(
     Example: orchestrator snapshot replay backup.db --at 14:02 --to new.db
     """
     source = SnapshotRequest.parse(
-        base, identity, at, wal, overrides=(override,), confirmation=Confirmation.IF_POSSIBLE, etcd=etcd
+        base, identity, at, wal, overrides=override, confirmation=Confirmation.IF_POSSIBLE, etcd=etcd
     )
     request = inspection.SaveRequest(source, to)
     # With an inventory, a master's etcd can confirm the replay even if the base and the WAL are local files.

@@ -11,6 +11,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.session.session import Session
 from orchestrator.cli.choices import Choices, foreign_options, options_of
 from orchestrator.cli.exit import run_command
+from orchestrator.cli.groups import find_command
 from orchestrator.core.text import ADVISED_OPTION, name_commands
 from orchestrator.errors import RefusedError
 from tests.unit.source import modules_with, nodes_of
@@ -101,6 +102,17 @@ def test_a_check_that_refuses_another_command_names_one_with_the_option(command:
             advised = {match["option"] for match in ADVISED_OPTION.finditer(NAMED.sub("", completed))}
             assert not advised & foreign.keys(), completed
             assert all(set(OPTION.findall(options)) <= spellings(name) for name, options in NAMED.findall(completed))
+
+
+@pytest.mark.parametrize("command", sorted(all_commands()))
+def test_a_command_that_may_need_the_masters_keys_takes_the_override_that_it_advises(command: str) -> None:
+    """`--at before:` needs them to see when a deletion began."""
+    options = options_of(command)
+    if options.keys() & {"at", "encryption_config"}:
+        context = find_command(command).make_context(command, [], resilient_parsing=True)
+        context.resilient_parsing = False
+        override = options["override"]
+        assert override.process_value(context, ["sudo-log"] if override.multiple else "sudo-log")
 
 
 def test_an_error_is_completed_when_it_is_printed(monkeypatch, capsys) -> None:
