@@ -12,7 +12,7 @@ from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.core.cost.comparison import KeyComparison
 from orchestrator.core.model.cost import ResourceCost
-from orchestrator.core.objects.differences import diff_for_display
+from orchestrator.core.objects.differences import diff_for_display, is_too_deep
 from orchestrator.core.report.objects.contents import ChangedObject, SnapshotDiff
 from orchestrator.etcd.keyindex import KeyIndex
 from orchestrator.etcd.live import read_value
@@ -83,6 +83,8 @@ def compare_fields(
         key_fields = key._asdict()
         if fault := old_object.fault or new_object.fault:
             yield ChangedObject(**key_fields, fault=fault), (old_object if old_object.fault else new_object).needs_key
+        elif is_too_deep(old_object.value) or is_too_deep(new_object.value):
+            yield ChangedObject(**key_fields, fault="it is nested too deeply"), False
         else:
             fields = diff_for_display(
                 _with_unknown_fields(old_object), _with_unknown_fields(new_object), show_secrets=show_secrets

@@ -2,6 +2,10 @@
 
 import pytest
 
+from harness.wal import base_buckets, open_buckets
+from orchestrator.adapters.objects.at_rest import NO_KEYS
+from orchestrator.app.objects.diff import compare_fields, compare_objects
+from orchestrator.kubernetes.store import ObjectStore
 from tests.unit.core.changes.recorded_cluster import Cluster
 
 
@@ -25,3 +29,16 @@ def test_deep_object_is_listed_beside_the_others(depth):
     assert len(lines) == 3
     assert "deep" in str(lines[1])
     assert "web" in str(lines[2])
+
+
+@pytest.mark.parametrize(("depth", "is_compared"), [(10, True), (1500, False), (9000, False)])
+def test_deep_object_does_not_end_the_comparison_of_two_snapshots(depth, is_compared):
+    def store(leaf):
+        values = [(b"/registry/example.com/trees/pay/deep", nested(depth, leaf))]
+        return ObjectStore(open_buckets(base_buckets(values)).keys)
+
+    old, new = store(1), store(2)
+
+    ((changed, _),) = compare_fields(old, new, compare_objects(old, new, NO_KEYS), NO_KEYS, show_secrets=False)
+    assert bool(changed.fields) is is_compared
+    assert bool(changed.fault) is not is_compared
