@@ -316,8 +316,14 @@ UNHURRIED_COPY_S = 15 * 60
 OPTIONAL_UPLOAD_S = 2 * OPTIONAL_COPY_S
 """When the upload of that copy is abandoned, at the earliest: see ``COPY_MARGIN``."""
 
-COPY_MARGIN = 2
-"""How many times its estimate the reading or the upload of that copy may take. The measured link may slow down."""
+COPY_MARGIN = 4
+"""How many times its estimate the reading or the upload of an unhurried copy may take.
+
+The estimate expects the database to compress to a third, which encrypted objects do not. The link may also slow down.
+"""
+
+LONGEST_COPY_S = 2 * UNHURRIED_COPY_S
+"""When that reading or upload is abandoned, at the latest."""
 
 API_RECHECK_S = 30
 """How often a rollback that waits for that copy checks that the API is still up."""
@@ -348,3 +354,7 @@ STATIC_PODS_WAIT_S = 45
 """How long a rebuild waits at its end for a static pod. One that has exited three times restarts within 40 s."""
 LONGEST_OUTAGE_S = 30 * 86400
 """Data that is this much older than other data of its cluster is a leftover."""
+
+
+def unhurried_transfer_s(estimate_s: float) -> float:
+    return min(COPY_MARGIN * estimate_s, LONGEST_COPY_S)

@@ -9,7 +9,7 @@ from orchestrator.core.model.outcome import ActionOutcome, ActionResult, Command
 from orchestrator.core.model.plan import Pause, Plan, Push, Query, Reboot, Step
 from orchestrator.core.runs.progress import is_plain_command, suggest_resume
 from orchestrator.core.text import format_duration
-from orchestrator.core.timeouts import COPY_MARGIN, OPTIONAL_UPLOAD_S
+from orchestrator.core.timeouts import OPTIONAL_UPLOAD_S, unhurried_transfer_s
 from orchestrator.engine.hooks import HookRunner
 from orchestrator.engine.transfer import TransferManager
 from orchestrator.errors import HaltedError, suggest_command
@@ -74,7 +74,7 @@ class ActionRunner:
         """Raise HaltedError if an optional copy is too slow, so that the plain rollback takes over."""
         if push.source_host or not self.plan.is_optional_copy:
             return await self._push(host, push)
-        limit_s = max(OPTIONAL_UPLOAD_S, COPY_MARGIN * self.plan.estimate.copy_s)
+        limit_s = max(OPTIONAL_UPLOAD_S, unhurried_transfer_s(self.plan.estimate.copy_s))
         try:
             async with asyncio.timeout(limit_s):
                 return await self._push(host, push)

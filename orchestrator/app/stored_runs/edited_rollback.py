@@ -329,7 +329,7 @@ async def _choose(
         raise OrchestratorError("the applications cannot be examined")
     is_small = budget.allows(checked.scan.facts.size_bytes)
     chosen = await _choose_by_edits(request, need, checked, forecast, session, is_small=is_small)
-    if chosen.file and is_small:  # its upload may take as long
+    if chosen.file and is_small and not budget.is_urgent:  # its upload may take as long
         size_bytes = max(old_data.size_bytes, checked.scan.facts.size_bytes)
         estimate = chosen.plan.estimate.model_copy(update={"copy_s": round(budget.estimate_s(size_bytes))})
         chosen = replace(chosen, plan=chosen.plan.model_copy(update={"estimate": estimate}))

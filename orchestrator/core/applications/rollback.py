@@ -20,7 +20,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import VOLUMES, ChangeKind
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import StepName
-from orchestrator.core.timeouts import COPY_MARGIN, OPTIONAL_COPY_S, UNHURRIED_COPY_S
+from orchestrator.core.timeouts import OPTIONAL_COPY_S, UNHURRIED_COPY_S, unhurried_transfer_s
 from orchestrator.core.times import to_unix_time
 
 _PREPARED_BYTES_PER_S = 20 << 20
@@ -97,6 +97,10 @@ class CopyBudget(NamedTuple):
     def is_measured(self) -> bool:
         return math.isfinite(self.s_per_byte)
 
+    @property
+    def is_urgent(self) -> bool:
+        return self.limit_s == OPTIONAL_COPY_S
+
     def estimate_s(self, size_bytes: int) -> float:
         return size_bytes * self.s_per_byte
 
@@ -105,9 +109,9 @@ class CopyBudget(NamedTuple):
 
     def reading_limit_s(self, size_bytes: int) -> float:
         """Abandon a small copy that stalls as early as an urgent one."""
-        if self.limit_s == OPTIONAL_COPY_S:
+        if self.is_urgent:
             return OPTIONAL_COPY_S
-        return max(OPTIONAL_COPY_S, COPY_MARGIN * self.estimate_s(size_bytes))
+        return max(OPTIONAL_COPY_S, unhurried_transfer_s(self.estimate_s(size_bytes)))
 
 
 def with_risks(applications: Applications, unedited: Applications, obstacle: str | None) -> Applications:

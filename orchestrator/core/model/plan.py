@@ -370,7 +370,7 @@ class Estimate(Frozen):
         total_s: How long the whole run takes.
         pods_s: The part of the outage in which pods stop, if they use their whole grace periods.
         restart_s: How long one worker takes to restart, or 0 if none restarts or that is unknown.
-        copy_s: How long a rollback's copy takes to read and send over the measured link. 0 before format 19.
+        copy_s: How long a rollback's copy takes over the measured link. 0 if it is urgent, and before format 19.
     """
 
     upload_bytes: int

@@ -439,11 +439,12 @@ def slow_down(site):
     without_volumes(site)
     site.patch.setattr("tests.sim.commands.site._Remote.bytes_per_s", 500_000)
     site.download_s = 200
+    site.upload_s = 200
     push = SimRemote.push
 
     async def slow_push(remote, source, path, *arguments):
         if path.endswith("/snapshot.db"):
-            await asyncio.sleep(200)
+            await asyncio.sleep(site.upload_s)
         return await push(remote, source, path, *arguments)
 
     site.patch.setattr(SimRemote, "push", slow_push)
@@ -479,6 +480,19 @@ async def test_a_large_copy_is_awaited_while_the_api_is_up(site):
     assert completed.plan.is_optional_copy
     assert "conditions" in site.store.live.read("Job", "shop/pay")["status"]
     assert any(re.fullmatch(r"a copy of 217.0 MiB takes about 3m\d+s", note) for note in site.notes)
+
+
+@pytest.mark.parametrize("direction", ["download", "upload"])
+@after_work
+async def test_a_large_copy_is_awaited_even_if_it_does_not_compress(site, direction):
+    """The estimate expects a third of the size, but encrypted objects stay as they are."""
+    transfer_s = DATABASE_BYTES / 500_000
+    if direction == "download":
+        site.download_s = transfer_s
+    else:
+        site.upload_s = transfer_s
+
+    assert (await site.undo()).plan.is_optional_copy
 
 
 @pytest.mark.parametrize("urgency", ["--no-protect", "no API", "the API goes down", "Ctrl-C"])
