@@ -11,7 +11,7 @@ from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
 from orchestrator.adapters.stores.spool import NoRoomError
 from orchestrator.app.runs.live_objects import NoRoomForDatabaseError, read_from_disks
 from orchestrator.app.session.cluster import Cluster
-from orchestrator.app.session.edit_keys import unlock
+from orchestrator.app.session.edit_keys import encrypts_workloads, unlock
 from orchestrator.app.session.live_keys import read_live_values
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
@@ -95,8 +95,10 @@ async def _repeat_amendment(cluster: Cluster, plan: Plan, base: Path) -> Amendme
         return amend(open_snapshot(base, allow_unhashed=True), {}, bump)
     scan = await scan_snapshot(cluster, base, frozenset(plan.overrides))
     live = await _read_carried(cluster, scan, plan)
-    if lacks_key(plan.writes, scan.outlines, live):
-        await unlock(cluster, scan.outlines, plan.protection.keys if plan.protection else {})
+    pinned = plan.protection.keys if plan.protection else {}
+    # The plan also encrypts the first object of a kind, which would otherwise pass without a key.
+    if encrypts_workloads(pinned) or lacks_key(plan.writes, scan.outlines, live):
+        await unlock(cluster, scan.outlines, pinned)
     if live:
         live.decrypt = scan.outlines.decrypt
     return amend(scan.parsed, new_values(plan.writes, scan.outlines, live), bump)

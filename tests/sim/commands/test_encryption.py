@@ -173,6 +173,30 @@ def test_a_rotation_during_a_run_does_not_change_its_copy():
     simulate(story)
 
 
+def test_the_first_encrypted_object_of_a_plain_snapshot_is_encrypted_again_by_apply():
+    """Encryption was turned on after the backup, which has no VolumeAttachment to show that a key is needed."""
+
+    async def story(site):
+        with site.patch.context() as patch:
+            patch.setattr(type(site.shop.cloud), "recorded", ())
+            await site.change(roll_out)
+            await site.back_up()
+        everything = rule(OLD_KEY, resource="*.*")
+        everything["providers"].append({"identity": {}})
+        configure_keys(site, everything)
+        await site.change(Shop.move_disk)
+        site.destroy_etcd()
+        plan = await site.save_plan()
+        site._use_new_laptop()
+
+        await site.apply(plan)
+
+        (attachment,) = (version for key, version in site.store.received.items() if b"/volumeattachments/" in key)
+        assert attachment.value.startswith(b"k8s:enc:")
+
+    simulate(story)
+
+
 def test_a_resume_that_cannot_read_the_key_says_so():
     async def story(site):
         await back_up_encrypted(site)
