@@ -63,7 +63,7 @@ def check_replay_is_confirmed(snapshot: ParsedSnapshot) -> Iterator[Finding]:
         what = "the snapshot was replayed, but no real etcd has confirmed it"
         remedy = (
             f"restore revision {snapshot.facts.revision} from its base snapshot with `restore --at`, "
-            "or repeat `snapshot replay` with an inventory, whose masters can confirm it"
+            "or repeat `snapshot replay` with an inventory, or on a machine that has etcd"
         )
         yield block(Check.UNCONFIRMED_REPLAY, "", what, remedy)
 
