@@ -57,6 +57,17 @@ release() ( # NAME KUBECONFIG: fails if another kubeconfig might do better.
 release_with_either() { # NAME OWN_KUBECONFIG
     release "$1" "$kubeconfig" || release "$1" "$2" || echo "$1: its Lease cannot be read or written"
 }
+# serves_leases_early ADDRESS...: succeeds once the API server serves the Leases, which it does some seconds before it is
+# ready. A controller that starts meanwhile tries for its Lease at once, but then only every 2 to 4.4 s.
+serves_leases_early() (
+    log_in "$private" || exit 1
+    until_s=$(($(date +%s) + 10))
+    while find_api "$port" "$@" && [ -n "$ready" ] && [ "$ready" != ok ] && [ "$(date +%s)" -lt "$until_s" ]; do
+        if api_request "$leader_leases/kube-scheduler" --fail >/dev/null; then exit 0; fi
+        sleep 0.2
+    done
+    exit 1
+)
 
 for marker in "$STATE/$RUN/steps/$late"*; do
     if [ -e "$marker" ]; then
@@ -64,6 +75,9 @@ for marker in "$STATE/$RUN/steps/$late"*; do
         exit 0
     fi
 done
+if serves_leases_early "$@" && find_api "$port" "$@"; then
+    release kube-controller-manager "$kubeconfig" && release kube-scheduler "$kubeconfig" && exit 0
+fi
 if ! await_ready "$seconds" "$@"; then
     echo "the Leases were not released, because the API server is not ready after $seconds s"
     exit 0

@@ -30,6 +30,7 @@ def lease(holder=HOLDER, revision=100):
 class Store:
     leases: dict = field(default_factory=lambda: {MANAGER: lease(), SCHEDULER: lease()})
     is_taken_after_read: bool = False
+    readiness: str = "ok"
 
     @property
     def holders(self):
@@ -47,7 +48,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.store.is_taken_after_read and stored:
             self.store.leases[name] = lease("m2_new", 101)
         if name == "readyz":
-            self._send(200, "ok")
+            self._send(200, self.store.readiness)
         elif "?" in self.path:
             items = [stored] if stored else []
             self._send(200, json.dumps({"metadata": {"resourceVersion": "999"}, "items": items}))
@@ -122,6 +123,12 @@ def test_lease_of_a_new_or_unknown_holder_stays(store, release, kept):
     store.leases[MANAGER] = kept
     release()
     assert store.leases == {MANAGER: kept, SCHEDULER: lease("")}
+
+
+def test_leases_are_released_as_soon_as_they_are_served(store, release):
+    store.readiness = "[-]poststarthook/rbac/bootstrap-roles failed"
+    release()
+    assert store.holders == ["", ""]
 
 
 def test_lease_that_is_taken_between_read_and_write_stays(store, release):
