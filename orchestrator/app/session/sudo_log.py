@@ -42,7 +42,9 @@ async def require_unlogged(cluster: Cluster, host: str, *, even_in_doubt: bool =
         if streams is None and even_in_doubt:
             raise UsageError(f"sudo on {host} may log them")
         if streams is not None and "output" in streams:
-            raise WithheldKeysError(describe_withheld_keys(streams), suggest_retry(override=[Check.SUDO_LOG]))
+            retry = suggest_retry(override=[Check.SUDO_LOG])
+            can_override = bool(cluster.render(retry))  # `apply` and `fleet` lack the option
+            raise WithheldKeysError(describe_withheld_keys(streams, can_override=can_override), retry)
         if streams is not None:
             return
     await warn_of_sudo_log(cluster, host)

@@ -23,8 +23,9 @@ def check_sudo_log(host: str, streams: Sequence[str] | None) -> Iterator[Finding
         )
 
 
-def describe_withheld_keys(streams: Sequence[str]) -> str:
-    return f"sudo would log the encryption keys: {_end_logging(streams)}, or accept that with --override sudo-log"
+def describe_withheld_keys(streams: Sequence[str], *, can_override: bool) -> str:
+    reason = f"sudo would log the encryption keys: {_end_logging(streams)}"
+    return f"{reason}, or accept that with --override sudo-log" if can_override else reason
 
 
 def _end_logging(streams: Sequence[str]) -> str:

@@ -8,7 +8,8 @@ import pytest
 
 from harness.next_steps import choices_of
 from orchestrator.app.session.session import Session
-from orchestrator.app.session.sudo_log import warn_of_sudo_log
+from orchestrator.app.session.sudo_log import WithheldKeysError, require_unlogged, warn_of_sudo_log
+from orchestrator.cli.choices import render
 from orchestrator.cli.exit import run_command
 from orchestrator.core.hosts.sudo_log import parse_sudo_logs
 from orchestrator.core.model.outcome import Output
@@ -46,7 +47,30 @@ def test_downloads_warn_once_per_host(listing, count):
     assert len(notes) == count
 
 
-@pytest.mark.parametrize("command", ["recover", "changes", "snapshot get a.db", "rehearse a.db", "put-back --from a"])
+READERS = (
+    "recover",
+    "changes",
+    "snapshot get a.db",
+    "snapshot ls a.db",
+    "snapshot replay a.db --at end --to b.db --override unhashed",
+    "rehearse a.db",
+    "put-back --from a",
+)
+
+
+@pytest.mark.parametrize("command", [*READERS, "apply plan.json"])
+def test_override_is_advised_only_to_a_command_that_takes_it(command):
+    async def query(host, script):
+        return Output(0, f"\n{MARK} sudo_rules\nlog_output\n{MARK}\n".encode())
+
+    typed = choices_of(f"{command} -i c.yml")
+    cluster = SimpleNamespace(query=query, allows_logged_keys=False, render=partial(render, typed=typed))
+    with pytest.raises(WithheldKeysError, match="NOLOG_OUTPUT") as refusal:
+        asyncio.run(require_unlogged(cluster, "master-1"))
+    assert ("--override sudo-log" in refusal.value.message) is (command in READERS)
+
+
+@pytest.mark.parametrize("command", READERS)
 def test_override_reaches_the_session_of_every_command_that_reads_keys(command, monkeypatch):
     async def use_case(request, session):
         return session.allows_logged_keys
