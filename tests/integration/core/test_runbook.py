@@ -20,6 +20,8 @@ from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
 from orchestrator.core.report.runbook.files import BEGIN_MARKER, END_MARKER, runbook_hosts
 from orchestrator.core.report.runbook.page import runbook_markdown
+from orchestrator.core.runs.hooks import are_volumes_in_doubt
+from orchestrator.core.runs.markers import parse_action_records
 from orchestrator.core.scripts import scripts_used_by
 from orchestrator.distros import KUBEADM
 from orchestrator.frozen import canonical_json
@@ -175,6 +177,20 @@ def test_failed_step_blocks_later_steps_and_can_be_retried(tmp_path: Path) -> No
     (tmp_path / "repaired").touch()
     assert run_command(directory, "./step", "stop.unit.0", "stop.unit.1")[0] == 0
     assert (tmp_path / "next").exists()
+
+
+@pytest.mark.parametrize(("name", "step"), [("aided", "volumes.pause"), ("quorum", "volumes.hook")])
+def test_volumes_are_in_doubt_between_their_two_typed_steps(name: str, step: str, tmp_path: Path) -> None:
+    plan = with_state_under(PLANS[name], tmp_path)
+    directory = prepare_host(plan, "master-1")
+    typed = re.findall(rf"^\./step ({step}.*)", render_runbook(plan), re.MULTILINE)
+    in_doubt = []
+    for marker in typed:
+        assert run_command(directory, "./step", marker)[0] == 0
+        exits = directory.parent.glob("steps/*/*/exit")
+        records = parse_action_records("\n".join(f"act {path.parts[-3]} {path.parts[-2]} ended 0" for path in exits))
+        in_doubt.append(are_volumes_in_doubt(plan, {"master-1": records}))
+    assert in_doubt == [True, False]
 
 
 def test_newer_attempt_fences_typed_steps(tmp_path: Path) -> None:

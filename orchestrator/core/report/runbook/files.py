@@ -14,7 +14,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 
 from orchestrator.core.model.call import Exec, Script
-from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
 from orchestrator.core.model.plan import Evaluator, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, exec_script, shell_assignments
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
@@ -24,6 +24,7 @@ RUNBOOK_DIRECTORY = "by-hand"
 BEGIN_MARKER, END_MARKER = "# Begin of the files", "# End of the files"
 """The first and the last line of the install script, by which `sed` extracts it from the runbook."""
 _TOOLS = {"step": "by-hand/step.sh", "check": "by-hand/check.sh", "act.sh": "act.sh"}
+_MARKER_STEP = "# 60 0 yes -\ntrue\n"
 _UNSAFE = re.compile(rf"[^\t\n -~]|^(?:{BEGIN_MARKER}|{END_MARKER}| *```)", re.MULTILINE)
 """Text that could end a here-document, the generated script or its Markdown fence.
 
@@ -49,6 +50,11 @@ def precondition_queries(phase: Phase) -> tuple[Query, ...]:
 def needs_check(step: Step) -> bool:
     """Return whether the step's result must be checked before the next step runs."""
     return step.done_if is not None and step.done_if.wait_s > 0 and not isinstance(step.act, Reboot)
+
+
+def start_marker(step: Step) -> str | None:
+    """Return the name of the marker that every master gets before the operator's own work on the volumes begins."""
+    return step.name + BEGUN_SUFFIX if isinstance(step.act, Pause | LocalHook) else None
 
 
 def runbook_hosts(plan: Plan) -> tuple[str, ...]:
@@ -122,6 +128,8 @@ def _host_files(plan: Plan) -> Iterator[tuple[str, str, str]]:
         for step in phase.all_steps:
             for host in plan.masters if isinstance(step.act, LocalHook) else (step.host,):
                 yield host, f"steps/{step.name}", _step_file(plan, step)
+            if marker := start_marker(step):
+                yield from ((host, f"steps/{marker}", _MARKER_STEP) for host in plan.masters)
             if step.done_if and needs_check(step):
                 yield from _check_files(plan, step.name, step.done_if)
         yield from _check_files(plan, f"before.{phase.name}", Probe(looks=precondition_queries(phase)))
@@ -140,7 +148,7 @@ def _step_file(plan: Plan, step: Step) -> str:
         case Push() as push:
             return f"# 7200 0 yes -\n{_verify_copy_command(push)}\n"
         case Pause() | LocalHook():
-            return "# 60 0 yes -\ntrue\n"
+            return _MARKER_STEP
         case action:
             call = action.call if isinstance(action, Reboot) else action
             return f"# {math.ceil(call.timeout_s)} {int(call.leaves_daemon)} {rerunnable} {_call_text(plan, call)}"

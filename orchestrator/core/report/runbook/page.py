@@ -29,6 +29,7 @@ from orchestrator.core.report.runbook.files import (
     precondition_queries,
     runbook_directory,
     runbook_hosts,
+    start_marker,
 )
 from orchestrator.core.report.runbook.uploads import copies_directory, copy_name, is_read_from_host
 from orchestrator.core.runs.phases import point_of_no_return
@@ -181,6 +182,9 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
     if queries and phase.order is not Order.ROLLING:
         yield _check_block(f"before.{phase.name}", [query.host for query in queries])
     for steps in _rounds(phase):
+        for marker in filter(None, map(start_marker, steps)):
+            instruction = "Record that the volumes may change, so that `abort` takes care of them."
+            yield CommandBlock(plan.masters, (f"./step {marker}",), f"{marker}: done", instruction)
         yield from (commands for step in steps for commands in _local_blocks(plan, step, copies))
         steps_by_host: dict[str, list[Step]] = {}
         for step in steps:  # a hook that runs on the operator's machine is recorded as done on every master
