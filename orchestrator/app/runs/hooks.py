@@ -3,8 +3,10 @@
 import os
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 from orchestrator.adapters.runs.hook_process import find_hook_process, has_succeeded, recorded_hooks, supervised
+from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.adapters.runs.local_command import run_local_command
 from orchestrator.app.runs.history import RunState
 from orchestrator.app.session.cluster import Cluster
@@ -57,6 +59,12 @@ def find_running_hook(plan: Plan, state: RunState) -> RunningHook | None:
     if step is None or attempt is None or _find_record(plan, step, attempt):
         return None
     assert isinstance(step.act, LocalHook)
+    events = _journal_events(plan, attempt)
+    # Before format 19, only the journal knew of a hook that had timed out or was killed.
+    if any(event["kind"] == "step-ended" and event.get("step") == step.id for event in events):
+        return None
+    if events:
+        return RunningHook(step.act.argv, None, is_unrecorded=True)
     # A lock names the laptop that took it, which need not be the one that resumed the run.
     laptops = [lock.laptop for lock in state.run_locks.values() if lock.attempt.startswith(f"{attempt}-")]
     return RunningHook(step.act.argv, None, next(iter(laptops), ""))
@@ -84,6 +92,12 @@ def _find_record(plan: Plan, step: Step, attempt: int) -> Path | None:
     return next((name for name in names if name.name.startswith(f"{step.name}-{attempt}-")), None)
 
 
+def _journal_events(plan: Plan, attempt: int) -> list[dict[str, Any]]:
+    """Return what this laptop has recorded of the attempt with this number."""
+    events = read_journal(local_run_directory(plan.inventory.cluster, plan.run))
+    return [event for event in events if str(event.get("attempt")).startswith(f"{attempt}-")]
+
+
 def refuse_running_hook(
     cluster: Cluster, plan: Plan, state: RunState, overrides: frozenset[str], *, is_confirmed: bool = False
 ) -> None:
@@ -96,6 +110,8 @@ def refuse_running_hook(
         return
     if hook.process:
         remedy = "wait until it ends, because killing it could leave half a volume; if it hangs for good"
+    elif hook.is_unrecorded:
+        remedy = "look for it with `ps`; once it has ended"
     else:
         remedy = "run this command there; if that laptop is off, or the hook has ended"
     remedy += f": --override {Check.HOOK_RUNNING}"

@@ -44,15 +44,23 @@ class HookProcess:
 
 @dataclass(frozen=True, slots=True)
 class RunningHook:
-    """A hook that may still run on a laptop. ``process`` is None if this laptop cannot see it."""
+    """A hook that may still run on a laptop.
+
+    Attributes:
+        process: None if this laptop cannot see it.
+        is_unrecorded: Whether this laptop has started it without noting its process, as before format 19.
+    """
 
     argv: tuple[str, ...]
     process: HookProcess | None
     laptop: str = ""
+    is_unrecorded: bool = False
 
     @property
     def description(self) -> str:
         hook = f"the hook `{printable(shell_line(self.argv))}`"
+        if self.is_unrecorded:
+            return f"{hook} may still run on this laptop, but its process was not recorded"
         if self.process is None:
             where = self.laptop or "the laptop that started it"
             return f"{hook} may still run on {where}: this laptop cannot see its process"

@@ -58,7 +58,9 @@ class StepResult:
     def from_failed_action(cls, step: Step, outcome: ActionOutcome) -> StepResult:
         code = f" (exit {outcome.exit_code})" if outcome.exit_code is not None else ""
         reason = f"{outcome.result}{code}: {outcome.last_line}"
-        if outcome.exit_code == TIMED_OUT:
+        # A master cannot tell its timeout from a hook that chooses the same status, but the laptop can.
+        is_own_status = isinstance(step.act, LocalHook) and outcome.result is ActionResult.FAILED
+        if outcome.exit_code == TIMED_OUT and not is_own_status:
             reason = _describe_timeout(step, outcome)
         if outcome.result is ActionResult.LOST:
             return cls(step, False, ProbeAnswer.UNKNOWN, reason, outcome, unreachable=(step.host,))

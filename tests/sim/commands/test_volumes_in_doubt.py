@@ -33,8 +33,10 @@ class LaptopHooks:
         self.started = []
         self.is_hanging = False
         self.timeouts_s = []
+        self.timeout_status = 124
         site.patch.setattr(hooks, "run_local_command", self._run)
         site.patch.setattr(hook_process, "group_exists", lambda _: self.is_hanging)
+        site.patch.setattr(hook_process, "_is_unlocked", lambda _: not self.is_hanging)
         site.patch.setattr(checking.shutil, "which", lambda name: name)
 
     async def _run(self, argv, env, timeout_s, log, clock):
@@ -50,7 +52,7 @@ class LaptopHooks:
         self.site._trigger("hook")
         await asyncio.sleep(timeout_s)
         self.is_hanging = False
-        return ActionOutcome(ActionResult.DIED, 124)
+        return ActionOutcome(ActionResult.DIED, self.timeout_status)
 
 
 def press_ctrl_c_twice(site):
@@ -165,6 +167,35 @@ def test_inventorys_limits_apply_after_a_timeout(is_other_laptop):
         assert (await site.resume()).error is None
         assert processes.timeouts_s == [600, 7200]
         assert any("the inventory apply: timeout_s: 7200, rerunnable: true" in note for note in site.notes)
+
+    simulate(story, volumes=ON_LAPTOP)
+
+
+def forget_process(processes):
+    """Before format 19, a laptop did not record a hook's process."""
+    processes.exit_file.with_suffix(".pid").unlink()
+
+
+@pytest.mark.parametrize("command", ["resume", "abort", "take-over"])
+def test_journal_settles_a_timeout_that_no_master_has_recorded(command):
+    async def story(site):
+        processes = LaptopHooks(site)
+        await site.back_up()
+        processes.timeout_status = None  # as before format 19, which wrote no end marker
+        with pytest.raises(HaltedError):
+            await site.restore()
+        forget_process(processes)
+        assert (await go_on(site, command)).error is None
+
+    simulate(story, volumes=ON_LAPTOP.model_copy(update={"rerunnable": True}))
+
+
+def test_unrecorded_hook_of_this_laptop_is_not_said_to_be_elsewhere():
+    async def story(site):
+        forget_process(await leave_hook_running(site))
+        with pytest.raises(RefusedError, match=r"(?s)may still run on this laptop.*look for it with `ps`"):
+            await go_on(site, "abort")
+        assert [offer[0] for offer in await offers(site)] == ["resume", "abort"]
 
     simulate(story, volumes=ON_LAPTOP)
 

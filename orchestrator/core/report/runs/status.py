@@ -131,12 +131,12 @@ def with_running_hook(summary: StatusSummary, plan: Plan, hook: RunningHook) -> 
     fallback = summary.choices[-1]
     overrides = sorted(restore_overrides(plan)) if fallback.step.command == "restore" else []
     overriding = fallback.step.with_options(override=[*overrides, Check.HOOK_RUNNING])
+    elsewhere = OperatorChoice(again, "on that laptop, shows whether the hook still runs")
     choices = (
-        OperatorChoice(again, "on that laptop, shows whether the hook still runs"),
         OperatorChoice(suggest_resume(plan.run, volumes_done=True), "if the hook has ended, and its work is complete"),
         OperatorChoice(overriding, f"if the hook has ended: {fallback.meaning}"),
     )
-    return replace(summary, sentence=sentence, choices=choices)
+    return replace(summary, sentence=sentence, choices=choices if hook.is_unrecorded else (elsewhere, *choices))
 
 
 def with_unknown_hooks(summary: StatusSummary, plan: Plan, records: RecordsByHost, directory: str) -> StatusSummary:

@@ -316,8 +316,9 @@ def test_hook_that_has_reported_its_failure_is_repeated_by_resume(step: Step) ->
 )
 def test_hook_with_an_unknown_result_is_printed_with_its_variables(step: Step, outcome: ActionOutcome) -> None:
     message, command = advice_after(StepResult.from_failed_action(step, outcome))
-    assert ("timed out after" in message) is (outcome.exit_code == 124)
-    assert "exit 124" not in message
+    is_own_status = step is LOCAL_STEP and outcome.result is ActionResult.FAILED
+    assert ("timed out after" in message) is (outcome.exit_code == 124 and not is_own_status)
+    assert ("exit 124" in message) is is_own_status
     hook, _, resume = command.rpartition(" && ")
     for word in ("ORCHESTRATOR_RUN=", "ORCHESTRATOR_FACTS=/", "/opt/put-back"):
         assert word in hook
