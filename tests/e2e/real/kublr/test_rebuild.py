@@ -38,7 +38,7 @@ def test_empty_masters_are_rebuilt_after_an_abort_and_by_two_laptops(scene, lapt
     paused = laptop.run(*(pausing if word == str(real.inventory) else word for word in restore))
     assert "--volumes-done" in paused.next_step, paused
     assert not any(real.ready(host.name) for host in real.hosts.masters)
-    Laptop(tmp_path / "without-the-key", None).json("abort", *scene.confirmed)
+    Laptop(tmp_path / "without-the-key", None).json("abort", *scene.confirmed, "--volumes-done")
     for host in real.hosts.masters:
         assert shell(host.name, "grep -rls 'PRIVATE KEY-' /etc/kubernetes /var/lib/orchestrator || true") == ""
     assert [shell(host.name, WORKLOADS) for host in real.hosts.workers] == workloads
