@@ -26,15 +26,16 @@ from orchestrator.core.model.outcome import ActionResult
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import Master
-from orchestrator.core.plans.recheck import can_withdraw, recheck_queries, withdrawal_actions
+from orchestrator.core.plans.recheck import recheck_queries
 from orchestrator.core.plans.safeguard import safeguard_phase
+from orchestrator.core.plans.withdrawal import can_withdraw, withdrawal_actions
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
 from orchestrator.core.text import group_reasons, join_names, one_per_line, with_advice
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
 from orchestrator.core.times import to_unix_time
-from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, suggest_command
+from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, Task, suggest_command
 
 
 class StalePlanError(NotConfirmedError):
@@ -156,8 +157,7 @@ def _plan_again(plan: Plan) -> NextStep:
 async def end_stale_run(cluster: Cluster, plan: Plan, attempt: str, error: StalePlanError, *, has_locked: bool) -> None:
     """Withdraw the run if this attempt ``has_locked`` the masters, and complete the error with what is left to do."""
     if not (has_locked and can_withdraw(plan)):
-        error.next_step = _abandon(plan)
-        error.message += f"\n  this run has stopped nothing, and keeps its locks: {explain_fallback(error.next_step)}"
+        _advise_locked_run(plan, error)
         return
     hosts = [host for host in plan.inventory.hosts_to_stop if host.name in cluster.remotes]
     calls = []
@@ -173,7 +173,24 @@ async def end_stale_run(cluster: Cluster, plan: Plan, attempt: str, error: Stale
         error.message += "\n  nothing was changed"
 
 
-def _abandon(plan: Plan) -> NextStep:
-    if plan.kind.reverts_a_run and not plan.is_edited_rollback:
-        return suggest_command("unlock", plan.run, without=absent_hosts(plan))
-    return fallback_command(plan, PhaseName.CLAIM)
+def _advise_locked_run(plan: Plan, error: StalePlanError) -> None:
+    """Suggest the command that only frees the locks. One that replaces the data is never the next step."""
+    error.message += "\n  this run has stopped nothing, and keeps its locks"
+    if cancel := _cancel_command(plan, is_down=bool(error.down)):
+        error.next_step = cancel
+        error.message += f": {explain_fallback(cancel)}"
+        return
+    fallback = fallback_command(plan, PhaseName.CLAIM)
+    error.tasks = (
+        Task(f"Only if the current data may be lost, {explain_fallback(fallback)}:", fallback),
+        Task("First see what the cluster has now:"),
+    )
+    error.next_step = suggest_command("check")
+
+
+def _cancel_command(plan: Plan, *, is_down: bool) -> NextStep | None:
+    """Return None if `abort` and `unlock` would refuse. ``is_down``: an earlier run has left services stopped."""
+    is_take_over = plan.kind is PlanKind.RESTORE and bool(plan.undoes)
+    if plan.is_edited_rollback or (is_take_over and is_down):
+        return None
+    return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, without=absent_hosts(plan))

@@ -69,7 +69,8 @@ def describe_other_data(plan: Plan, current: Mapping[str, CurrentData]) -> Itera
     if hosts := [host for host, data in current.items() if _has_other_data(plan, host, data)]:
         yield f"etcd's data on {join_names(hosts)} has been replaced or removed"
     for host, data in current.items():
-        if host in plan.rebuilt_hosts:  # the plan has the keys that it will install there
+        is_newcomer = plan.newcomer is not None and host == plan.newcomer.host
+        if is_newcomer or host in plan.rebuilt_hosts:  # the plan has another machine's keys for it
             continue
         if names := _changed_keys(plan, plan.key_fingerprints.get(host, ()), data.keys):
             yield f"{host}: the encryption key {printable(join_names(names))} has changed"

@@ -131,6 +131,7 @@ class StepName(StrEnum):
     RELEASE_WEBHOOKS = "release.webhooks"  # revert the webhook changes of an interrupted step
     RELEASE_UNJOIN = "release.unjoin"  # delete the temporary files of an unfinished `join`
     RELEASE_CREDENTIALS = "release.credentials"  # delete the files of stage.credentials
+    RELEASE_UNINSTALL = "release.uninstall"  # delete the keys that stage.kubeadm has installed
     RELEASE_REMOVE = "release.remove"  # delete one path that a run has left; the part is a serial number
     RELEASE_UNKEEP = "release.unkeep"  # delete the old data that the keep phase set aside
     RELEASE_OLD_FILES = "release.old-files"  # delete the files that commit.files set aside

@@ -1,15 +1,13 @@
-"""What a plan needs for the check in `core.checks.stale_plan`, and how a run withdraws if that check fails."""
+"""What a plan needs for the check in `core.checks.stale_plan`."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
-from orchestrator.core import timeouts
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, peer_values
-from orchestrator.core.inventory.inventory import Host
+from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.baseline import Baseline
-from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, PlanKind, Query
-from orchestrator.core.model.step_name import PhaseName, StepName
+from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.scripts import scripts_used_by
 
@@ -45,7 +43,10 @@ def _has_settled_data(plan: Plan, facts: HostFacts) -> bool:
 
 
 def _recheck_query(host: Host, facts: HostFacts) -> Query:
-    values = {"state": host.paths.state, "encryption": facts.api.encryption}
+    values = {"state": host.paths.state}
+    # Without etcd's settings, `Distro.volume_query` has not read a master's keys, and each would look new.
+    if facts.member.config or host.role is Role.API:
+        values["encryption"] = facts.api.encryption
     if facts.volume.directory:
         values["member"] = facts.volume.directory.path
     if etcd := facts.member.config:
@@ -62,20 +63,3 @@ def recheck_queries(plan: Plan) -> tuple[Query, ...]:
     """Return nothing for a plan before format 19."""
     claim = plan.phase(PhaseName.CLAIM)
     return claim.queries if claim else ()
-
-
-def can_withdraw(plan: Plan) -> bool:
-    """Before format 19, a run that took over another one's locks kept no copy of them, and cannot hand them back."""
-    return plan.baseline is not None or not plan.undoes
-
-
-def withdrawal_actions(plan: Plan, host: Host) -> Iterator[tuple[str, Script]]:
-    """Yield the names and scripts that remove what a run has prepared on a host, and then give up its lock."""
-    if any(step.host == host.name for step in plan.steps_named(StepName.RESOLVE_HOSTS)):
-        yield "attempt.unresolve", Script(file="release/hosts.sh", values={"hosts": host.paths.hosts})
-    for step in plan.steps_named(StepName.STAGE_RESTORE):
-        if step.host == host.name and isinstance(step.act, Script):
-            paths = tuple(str(step.act.values[name]) for name in ("staged", "staged_wal") if step.act.values[name])
-            values = {"undone": plan.run, "paths": paths}
-            yield "attempt.unstage", Script(file="release/unstage.sh", values=values, timeout_s=timeouts.HASH_S)
-    yield "attempt.withdraw", Script(file="claim/withdraw.sh", timeout_s=timeouts.HASH_S)

@@ -250,7 +250,9 @@ class Site:
     def _report_current_data(self, host, call):
         distro = _distro(self.world, self.facts, self.etcd_settings, self.kubelets)
         view = distro.read_host(self.world.inventory.host(host.name), {}, 0)
-        facts = {"changes": list_changes(host, call["state"]), "encryption_rules": _rules_text(view.member.trust)}
+        facts = {"changes": list_changes(host, call["state"])}
+        if call["encryption"]:
+            facts["encryption_rules"] = _rules_text(view.member.trust)
         if directory := view.volume.directory:
             facts["directory_id"] = f"{directory.inode} {directory.path}"
         if live := view.member.live:

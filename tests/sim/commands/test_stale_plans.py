@@ -318,6 +318,48 @@ def test_resumed_run_is_checked_and_keeps_its_locks(way_out, is_old_format):
     simulate(story)
 
 
+@pytest.mark.parametrize(("phase", "next_command"), [("stage", "abort"), ("down", "check")])
+def test_resumed_take_over_is_not_advised_to_restore(phase, next_command):
+    async def story(site):
+        await site.back_up()
+        await lose_quorum(site)
+        site.events[phase] = site.crash_laptop
+        with pytest.raises(asyncio.CancelledError):
+            await restore_plainly(site)
+        await lose_quorum(site)
+        site.events["stage"] = site.crash_laptop
+        with pytest.raises(asyncio.CancelledError):
+            await restore_plainly(site, "quorum-healthy", take_over=site.shown_plan.run)
+        await set_down(site, [])
+        await restore_by_hand(site)
+        with pytest.raises(NotConfirmedError, match="has been replaced") as error:
+            await site.resume()
+        assert error.value.next_step.command == next_command
+        if next_command == "abort":
+            await site.undo("abort")
+            assert not locks(site)
+            assert has_newer_data(site)
+
+    simulate(story, masters=3)
+
+
+def test_resumed_rollback_is_not_advised_to_replace_what_the_check_has_protected():
+    async def story(site):
+        await site.back_up()
+        await site.restore()
+        site.events["stage"] = site.crash_laptop
+        with pytest.raises(asyncio.CancelledError):
+            await site.undo("rollback")
+        assert site.shown_plan.is_edited_rollback
+        await restore_by_hand(site)
+        with pytest.raises(NotConfirmedError, match="has been replaced") as error:
+            await site.resume()
+        assert error.value.next_step.command == "check"
+        assert error.value.tasks[0].step.command == "rollback"
+
+    simulate(story, masters=3)
+
+
 @pytest.mark.parametrize("command", ["resume", "abort"])
 def test_run_that_has_stopped_something_is_never_checked(command):
     async def story(site):
@@ -354,12 +396,16 @@ def test_confirmed_restore_does_not_wait_for_the_check():
 def test_runs_are_ordered_by_when_they_changed_the_data(is_old_format):
     """Releases before format 19 let a restore go on after a colleague's. Its id is then the older one."""
 
+    async def restore_a_second_later(site):
+        await asyncio.sleep(1)  # ids of the same second have a random order
+        await restore_as_colleague(site)
+
     async def story(site):
         await site.back_up()
         if is_old_format:
             site.patch.setattr(plan_header, "with_recheck", lambda plan, *_: plan)
             site.patch.setattr(recheck, "describe_other_data", lambda *_: ())
-            during(site, "prompt", restore_as_colleague)
+            during(site, "prompt", restore_a_second_later)
         else:
             await site.restore()
             site.patch.setattr("orchestrator.app.restore.planning.new_run_id", lambda _: "20200101t000000z-0000")

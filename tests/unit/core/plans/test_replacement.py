@@ -141,6 +141,8 @@ def test_unlock_revokes_the_token_and_never_stops_a_voter(learners, is_emptied):
     names = step_names(plan_unlock_replacement(target))
     assert {"start.revoke", "release.webhooks", "release.credentials"} <= set(names)
     assert ("start.vacate" in names) is is_emptied
+    assert "release.uninstall" not in names
+    assert "release.uninstall" in step_names(plan_unlock_replacement(replace(target, records={})))
 
 
 def test_the_endpoint_gets_the_api_servers_port():
