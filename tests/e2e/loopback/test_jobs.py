@@ -120,7 +120,9 @@ class Restored:
 
     def paste(self, command):
         path = f"{self.plane.programs['kubectl'].parent}:{os.environ['PATH']}"
-        subprocess.run(["sh", "-c", command], env={"PATH": path, "KUBECONFIG": str(self.plane.kubeconfig)}, check=True)
+        home = self.plane.kubeconfig.parent  # without one, kubectl writes its cache into the working directory
+        variables = {"PATH": path, "HOME": str(home), "KUBECONFIG": str(self.plane.kubeconfig)}
+        subprocess.run(["sh", "-c", command], env=variables, check=True)
 
 
 @pytest.fixture(scope="module")
