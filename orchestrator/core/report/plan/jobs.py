@@ -22,7 +22,7 @@ SUSPENSIONS = {
     SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
 }
 """The restore removes the evidence, and the operator needs it to choose between resuming and deleting the Job."""
-_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED)
+_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED, SuspensionCause.WORK_REVERTED)
 _ENDINGS = {RunOutcome.FAILED: ", which has failed", RunOutcome.INTERRUPTED: ", which the restore ends unfinished"}
 _GENERATED_LABELS = dict.fromkeys(
     ("controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name")
@@ -71,8 +71,6 @@ def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...
         return ((f"{state}:", _kubectl("get", "job", write.name)),)
     if write.run and write.run.outcome is RunOutcome.WITHDRAWN:
         return ((f"{state}. If it must still run, unset its `spec.suspend`. Otherwise, delete it:", delete),)
-    if write.cause is SuspensionCause.WORK_REVERTED:
-        return ((f"{state}. If you want that work back, resume it:", resume),)
     if write.cause in _COMPLETED:
         return (
             (f"{state}. To keep it from running again, delete it:", delete),
@@ -82,6 +80,13 @@ def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...
         (f"{state}. If it must still run, resume it, which repeats its work since the snapshot:", resume),
         (f"Or delete Job {write.name}, if its work is done:", delete),
     )
+
+
+def announce_suspension(write: ProtectiveWrite) -> str:
+    """Give no command, because until the restore it would act on the live Job."""
+    assert write.run is not None
+    reverted = _describe_reverted(write.run.reverted)
+    return f"Job {write.name} will wait suspended. {reverted}. The result has the commands to delete or resume it"
 
 
 def _describe_run(name: str, run: UnrepeatedRun) -> str:

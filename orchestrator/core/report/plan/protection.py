@@ -6,7 +6,12 @@ from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCaus
 from orchestrator.core.model.leaders import LeaderAction
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled
-from orchestrator.core.report.plan.jobs import has_reverted_work, job_releases, reverted_work_subject
+from orchestrator.core.report.plan.jobs import (
+    announce_suspension,
+    has_reverted_work,
+    job_releases,
+    reverted_work_subject,
+)
 from orchestrator.core.text import MAX_LISTED, ShellLine, agree, name_first, pluralize, printable
 
 
@@ -24,14 +29,17 @@ def protection_lines(plan: Plan) -> Lines:
     if edits := _other_edits(plan):
         texts.append(edits)
     lines = labelled("protection", (*texts, *gap_lines(plan)))
-    return lines + reverted_work_lines("not repeated", plan.protective_writes)
+    return lines + reverted_work_lines("not repeated", plan.protective_writes, is_planned=True)
 
 
-def reverted_work_lines(label: str, writes: Iterable[ProtectiveWrite]) -> Lines:
+def reverted_work_lines(label: str, writes: Iterable[ProtectiveWrite], *, is_planned: bool = False) -> Lines:
     """Return the commands for the first few runs whose work the restore may revert, and the names of the others."""
     reverted = list(filter(has_reverted_work, writes))
     lines = []
     for write in reverted[:MAX_LISTED]:
+        if is_planned and write.kind is WriteKind.SUSPEND_JOB:
+            lines.append((label, announce_suspension(write)))
+            continue
         for sentence, command in job_releases(write):
             lines += [(label, sentence), ("", ShellLine(command))]
     if others := ", ".join(map(reverted_work_subject, reverted[MAX_LISTED:])):

@@ -231,7 +231,7 @@ def installer(state, owner="", **spec):
         ("", {}, NOISE[0], "finish-job", False, None),
         ("", {}, RENEWALS["a new Secret"], "suspend-job", True, "delete"),
         ("", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "patch"),
-        ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "suspend-job", False, "patch"),
+        ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "suspend-job", False, "delete"),
         ("CronJob night", {}, NOISE[0], "finish-job", False, None),
         ("CronJob night", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "create"),
         ("CronJob night", {}, RENEWALS["a new Secret"], None, False, None),
