@@ -79,7 +79,7 @@ def _recreation_lines(applications: Applications) -> Lines:
 
 def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
     worst_first = sorted(writes, key=_rank)
-    if len(worst_first) <= 2:  # a count would save only one command
+    if len(worst_first) <= 1:
         return _with_commands(write_releases(worst_first))
     worst, *others = worst_first
     counts = Counter(map(_noun, others))
