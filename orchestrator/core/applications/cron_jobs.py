@@ -21,7 +21,7 @@ from orchestrator.core.applications.forecast_input import RECREATED, ForecastInp
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.reverted_work import WorkAtStake
 from orchestrator.core.applications.run_outcomes import scheduled_run_outcome, was_scheduled
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import SCHEDULED_AGAIN, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, is_terminating
@@ -95,7 +95,7 @@ class _ScheduledCronJob:
     def _resumption_harms(self) -> Iterator[Harm]:
         is_suspended = self.live_object is not None and self.live_object.spec.suspend
         if self.is_deleted:
-            yield Harm(EffectKind.RETURNS, self.subject, "will be recreated and scheduled again")
+            yield Harm(EffectKind.RETURNS, self.subject, SCHEDULED_AGAIN)
         elif is_suspended and was_scheduled(self.forecast_input, self.name):
             write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=self.name)
             what = "will be resumed, although it is currently suspended"

@@ -25,7 +25,7 @@ from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workl
 from orchestrator.core.applications.volumes import is_shared_volume, volumes_by_pvc
 from orchestrator.core.applications.writes import can_write
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import STAYS_PARKED, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ObjectError
@@ -294,8 +294,7 @@ class _Chooser:
         self._stop(replacements, suspects)
         self._exposed[workload].update(suspects)
         if is_parked(pod):
-            what = "will stay Pending, because it is parked in the snapshot; delete it so that it is recreated"
-            self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", what))
+            self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", STAYS_PARKED))
 
     def consider_missing(self, workload: Workload, group: PodGroup) -> None:
         """Stop the replacements of pods that the snapshot lacks, and that a controller will create immediately."""

@@ -8,7 +8,7 @@ from orchestrator.core.applications.forecast_input import RECREATED, ForecastInp
 from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.model.applications import EffectKind, ReadyWorkload
+from orchestrator.core.model.applications import STAYS_STOPPED, EffectKind, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind, short_kind, true_conditions
@@ -145,7 +145,7 @@ def _describe_replicas(
     if group.unknown:
         return EffectKind.ALL_REPLICAS_STOP, "may lose all its pods at once; only newer pods are known to run"
     if not group.gone:
-        return EffectKind.ALL_REPLICAS_STOP, "will stop, because it has no pods in the snapshot"
+        return EffectKind.ALL_REPLICAS_STOP, STAYS_STOPPED
     if stopping == 1:
         return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; it is down until that is ready"
     pods = "both pods" if stopping == 2 else f"all {stopping} pods"

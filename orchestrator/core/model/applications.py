@@ -55,6 +55,13 @@ def describe_subject(subject: str) -> str:
     return {"volume": "PV", "claim": "PVC"}.get(kind, kind) + space + name
 
 
+STAYS_STOPPED = "will stop, because it has no pods in the snapshot"
+STAYS_PARKED = "will stay Pending, because it is parked in the snapshot; delete it so that it is recreated"
+SCHEDULED_AGAIN = "will be recreated and scheduled again"
+LASTING_DISRUPTIONS = (STAYS_STOPPED, STAYS_PARKED, SCHEDULED_AGAIN)
+"""How the effects begin that do not end by themselves, although the others of their kind do."""
+
+
 class Effect(Frozen):
     """One thing that a restore does to an application.
 

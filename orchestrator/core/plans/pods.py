@@ -37,6 +37,8 @@ DROP_INS = "/run/systemd/system"
 STATELESS_LIMIT_S = 30  # as in the scripts
 _STARTING_KUBELET = (StepName.API_KUBELET, StepName.API_RELIST, StepName.API_DNS)
 _UNKNOWN_PODS = "unknown"
+_KNOWN_WRITERS = "These pods may still write to volumes"
+_UNKNOWN_WRITERS = "Nothing is known about the pods on"
 
 
 @dataclass(frozen=True)
@@ -193,13 +195,21 @@ class PodStopPlanner:
             writers += [f"{pod.namespace}/{pod.name} on {host.name}" for pod in with_volumes if pod.uid not in stopped]
         sentences = []
         if writers:
-            sentences.append(f"These pods may still write to volumes: {', '.join(truncate_list(sorted(writers)))}.")
+            sentences.append(f"{_KNOWN_WRITERS}: {', '.join(truncate_list(sorted(writers)))}.")
         if writers and not _stops_for_volumes(self.inventory):
             sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` terminates them first.")
         silent = [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.pod_listing.by_host]
         if silent:
-            sentences.append(f"Nothing is known about the pods on {join_names(silent)}.")
+            sentences.append(f"{_UNKNOWN_WRITERS} {join_names(silent)}.")
         return " ".join(sentences)
+
+
+def writers_warning(volumes: Phase) -> str:
+    """Return the end of the phase's note, which says what may write to the volumes while they are restored."""
+    for opening in (_KNOWN_WRITERS, _UNKNOWN_WRITERS):
+        if opening in volumes.note:
+            return volumes.note[volumes.note.rindex(opening) :]
+    return ""
 
 
 def pods_stopped_in_outage(inventory: Inventory, pod_listing: PodListing) -> list[HostPod]:

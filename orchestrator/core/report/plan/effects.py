@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_effects
-from orchestrator.core.model.applications import Applications, Effect, EffectKind, describe_subject
+from orchestrator.core.model.applications import LASTING_DISRUPTIONS, Applications, Effect, EffectKind, describe_subject
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled
@@ -87,14 +87,18 @@ def describe_worst(effects: Sequence[Effect], remark: str = "") -> list[str]:
     if len(effects) <= MAX_FULL_EFFECTS:
         return describe_effects(effects, remark)
     lines = []
-    for group in _group_alike(effect for effect in effects if effect.kind not in _DISRUPTIONS):
+    for group in _group_alike(effect for effect in effects if not _ends_by_itself(effect)):
         count = MAX_FULL_EFFECTS if group[0].kind in _DATA_LOSSES else 1
         lines += describe_effects(group[:count], remark)
         if others := group[count:]:
             lines[-1] += f"; likewise {_name_others(others)}"
-    if disruptions := [effect for effect in effects if effect.kind in _DISRUPTIONS]:
+    if disruptions := list(filter(_ends_by_itself, effects)):
         lines.append(_describe_disruptions(disruptions))
     return lines
+
+
+def _ends_by_itself(effect: Effect) -> bool:
+    return effect.kind in _DISRUPTIONS and not effect.what.startswith(LASTING_DISRUPTIONS)
 
 
 def _describe_disruptions(effects: Sequence[Effect]) -> str:

@@ -14,6 +14,7 @@ from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.replay import ReplayFacts, describe_revision
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import is_left_out_warning
+from orchestrator.core.plans.pods import writers_warning
 from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.report.findings import CLUSTER_LABEL, format_remedy, group_findings
 from orchestrator.core.report.output import Lines, labelled
@@ -85,10 +86,11 @@ def plan_headline(plan: Plan, now_utc: str | None = None) -> str:
         return _describe_other_plan(plan)
     sentences = [f"{_describe_action(plan)}: {_describe_hosts(plan)}."]
     age_s = to_unix_time(now_utc) - to_unix_time(plan.made_at_utc) if now_utc else 0
-    if age_s > _FRESH_S:
+    is_old = age_s > _FRESH_S
+    if is_old:
         sentences.append(f"This plan and its counts are {format_age(age_s)} old.")
-    elif any(finding.name == Check.QUORUM_LOST for finding in plan.findings):
-        sentences.append("etcd has no quorum.")
+    if any(finding.name == Check.QUORUM_LOST for finding in plan.findings):
+        sentences.append("etcd had no quorum then." if is_old else "etcd has no quorum.")
     return printable(" ".join(sentences))
 
 
@@ -167,6 +169,7 @@ def summary_lines(plan: Plan, *, shows_all: bool = False, now_utc: str | None = 
         *protection_lines(plan),
         *planned_lines(plan, shows_all=shows_all),
         *_volume_lines(plan),
+        *_writer_lines(plan),
         *_excluded_lines(plan),
         *_outage_lines(plan),
         *_worker_lines(plan),
@@ -293,6 +296,13 @@ def _hook_lines(policy: VolumesHook) -> Lines:
         ("volumes", f"your hook will restore them {where}: {shell_line(policy.hook)}"),
         ("", f"an abort or a rollback will {undo}"),
     )
+
+
+def _writer_lines(plan: Plan) -> Lines:
+    phase = plan.phase(PhaseName.VOLUMES)
+    if phase and (warning := writers_warning(phase)):
+        return (("", warning),)
+    return ()
 
 
 def _excluded_lines(plan: Plan) -> Lines:

@@ -6,7 +6,7 @@ import pytest
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, PodListing
-from orchestrator.core.inventory.declared import Paths, PodPolicy, Restart, Volumes
+from orchestrator.core.inventory.declared import Paths, PodPolicy, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan
@@ -17,6 +17,7 @@ from orchestrator.core.plans.pods import complete_parking, estimate_pod_wait_s, 
 from orchestrator.core.plans.undo.pods import rollback_pod_listing
 from orchestrator.core.plans.workers import workers_phase
 from orchestrator.core.report.plan.parking import planned_lines, released_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.runs.pod_steps import pod_steps
 from orchestrator.core.runs.result import StillParked
 from orchestrator.distros import KUBLR
@@ -73,6 +74,15 @@ def test_pause_names_the_pods_that_still_write() -> None:
     assert "write to volumes: shop/files on worker-1." in question(PodPolicy())
     assert "shop/files" not in question(PodPolicy(stop_for_volumes=True))
     assert "Nothing is known about the pods on" in question(PodPolicy(stop_for_volumes=True))
+
+
+@pytest.mark.parametrize("volumes", [Volumes.PAUSE, VolumesHook(hook=("/opt/revert",), on="masters")])
+def test_the_summary_names_the_pods_that_still_write(volumes) -> None:
+    text = str(summary_lines(builders.plan(builders.inventory(volumes=volumes), pods=POD_LISTING)))
+
+    assert "write to volumes: shop/files on worker-1. A run that is planned with" in text
+    assert "Nothing is known about the pods on" in text
+    assert "its environment" not in text
 
 
 def test_policy_none_touches_only_the_workers_that_an_earlier_run_may_hold() -> None:

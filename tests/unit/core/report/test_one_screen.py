@@ -11,6 +11,7 @@ from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
 from orchestrator.core.model.applications import (
+    LASTING_DISRUPTIONS,
     Applications,
     Effect,
     EffectKind,
@@ -20,9 +21,10 @@ from orchestrator.core.model.applications import (
     WriteKind,
 )
 from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.model.job_work import RunOutcome, UnrepeatedRun
 from orchestrator.core.model.leaders import Leader, LeaderAction, SystemName
 from orchestrator.core.report.plan.overview import PlanPreview
-from orchestrator.core.report.plan.summary import summary_lines, warning_lines
+from orchestrator.core.report.plan.summary import plan_headline, summary_lines, warning_lines
 from orchestrator.core.report.runbook.page import escape_markdown, runbook_markdown
 from orchestrator.core.report.runs.health import health_lines
 from orchestrator.core.report.runs.result import CompletedRun
@@ -95,6 +97,23 @@ def test_no_kind_of_harm_hides_behind_others(seed):
     assert [kind for kind in kinds if kind not in PASSING and f"<{kind}>" not in text] == []
 
 
+@pytest.mark.parametrize("what", LASTING_DISRUPTIONS)
+@pytest.mark.parametrize("kind", [EffectKind.ALL_REPLICAS_STOP, EffectKind.RETURNS])
+def test_a_disruption_that_lasts_is_not_counted_among_those_that_end(kind, what):
+    passing = [Effect(kind=kind, subject=f"Deployment shop/web{number}", what="will be back") for number in range(5)]
+    effects = (*passing, Effect(kind=kind, subject="Deployment shop/pay", what=what))
+    plan = builders.plan().model_copy(update={"applications": Applications(effects=effects)})
+
+    assert ("", f"Deployment shop/pay: {what}") in summary_lines(plan)
+
+
+def test_a_result_with_few_commands_is_no_longer_than_one_with_many(printed):
+    few = completed(ordinary_plan(30, has_quorum=True))
+    many = completed(ordinary_plan(3000, has_quorum=True))
+
+    assert printed(print_result, few, width=WIDTH).count("\n") <= printed(print_result, many, width=WIDTH).count("\n")
+
+
 @pytest.mark.parametrize("count", [1, 25])
 def test_lasting_suspensions_and_fences_are_never_cut(count, printed):
     names = [f"shop/n{number}x" for number in range(count)]
@@ -112,6 +131,16 @@ def test_lasting_suspensions_and_fences_are_never_cut(count, printed):
     for held in (*cron_jobs, *jobs, *leaders):
         assert held.name in shown
         assert held.name in result
+
+
+def test_a_plan_prints_no_command_that_would_act_on_a_live_job():
+    run = UnrepeatedRun(outcome=RunOutcome.SUCCEEDED, reverted=("ConfigMap shop/new",))
+    job = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", cause=SuspensionCause.WORK_REVERTED, run=run)
+
+    text = str(summary_lines(with_writes(builders.plan(), job)))
+
+    assert "Job shop/pay will wait suspended. It may have written ConfigMap shop/new" in text
+    assert "kubectl" not in text
 
 
 def test_unconfirmed_workloads_are_counted():
@@ -139,6 +168,12 @@ def test_a_saved_plan_has_its_age_and_that_of_its_snapshot(printed):
     assert "This plan and its counts are 24h old." in shown
     assert ", 26h02m old, verified" in shown
     assert "everything since 2026-11-22T01:08:01Z: " in shown
+
+
+def test_a_saved_plan_still_says_that_the_quorum_was_lost():
+    plan = ordinary_plan(30, has_quorum=False)
+
+    assert plan_headline(plan, "2026-11-23T03:10:07Z").endswith("24h old. etcd had no quorum then.")
 
 
 def test_the_runbook_has_the_whole_summary_and_the_plan_names_it(printed):
