@@ -23,8 +23,10 @@ from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.report.runs.stored_report import make_report
 from orchestrator.core.report.runs.waiting import waiting_error
 from tests.support import builders
+from tests.unit.core.report.busy_cluster import ordinary_plan, ready_api
 from tests.unit.core.report.sample_evidence import evidence, member
 from tests.unit.core.report.sample_run import good_result
+from tools.docs import markdown
 
 DETAILS = ("8d5f1b0c2a3e4f60", "2893040912", "12,000")
 
@@ -85,6 +87,33 @@ def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys
     assert [line.strip() for line in screen.splitlines() if "job/pay0" in line] == expected
     assert screen.index("error:") < screen.index(expected[0])
     assert screen.endswith(f"next: orchestrator resume -i prod-1.yml {run.plan.run}\n")
+
+
+def test_a_completed_job_with_a_ttl_has_both_commands_although_nothing_waits_for_it(run):
+    write = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", cause=SuspensionCause.WORK_REVERTED)
+    run = replace(run, health=ApplicationHealth(later_protections=(write,)))
+
+    assert [text.split()[3] for _, text in run.lines() if "job/pay" in text] == ["delete", "patch"]
+
+
+def test_the_manual_shows_the_whole_screen_after_a_crash(capsys):
+    pod = "wiki-7677745666-z299x"
+    reason = f"pod {pod} is crashing: container wiki, exit code 1, 5 restarts"
+    wiki = MissingWorkload(
+        kind="Deployment", namespace="office", name="wiki", ready=0, expected=1, reason=reason, pod=pod, is_failing=True
+    )
+    health = ApplicationHealth(back=4, not_back=(wiki,), waited_s=7)
+    plan = ordinary_plan(0, has_quorum=True)
+    report = f"/home/ops/.local/state/orchestrator/prod-1/{plan.run}/report.html"
+    error = waiting_error(plan, health)
+    run = CompletedRun(plan, good_result(), 71.0, served=ready_api(), health=health, report=report, error=error)
+
+    with pytest.raises(SystemExit, match="21"):
+        show(run, Session(Path("prod-1.yml")), False, print_result)
+
+    (sample,) = markdown.blocks(markdown.read(markdown.ROOT / "docs/applications.md"))
+    screen = "".join(capsys.readouterr())
+    assert sample.text.split() == screen.split(), screen
 
 
 def test_every_job_that_waits_is_named(run, capsys):
