@@ -3,6 +3,7 @@
 import resource
 import sys
 from pathlib import Path
+from traceback import walk_stack
 
 from orchestrator.app.runs.recheck import RunRecheck
 from orchestrator.cli.main import main
@@ -14,7 +15,10 @@ finish = RunRecheck.finish
 
 def refuse(event, arguments):
     if event == "open" and str(arguments[0]).startswith(INSTALLED):
-        print(f"not preloaded: {arguments[0]}", file=sys.__stderr__)
+        # The report cannot be written, and the log's traceback does without its source lines.
+        is_for_traceback = any(frame.f_code.co_name == "updatecache" for frame, _ in walk_stack(sys._getframe()))
+        if not is_for_traceback:
+            print(f"not preloaded: {arguments[0]}", file=sys.__stderr__)
         raise FileNotFoundError(arguments[0])
 
 
