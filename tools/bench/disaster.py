@@ -138,13 +138,13 @@ def compare_with_script(real: RealCluster) -> None:
         load_before = load_average()
         mbit_s = int(os.environ.get("MBIT_S") or 0)
         round_trip_ms = float(os.environ.get("MS") or 0)
-        bench = Bench(scene)
+        bench = Bench(scene, policies={"workers": {}})  # the default, which the lab's inventory overrides
         with ExitStack() as network:
             if mbit_s:
                 network.enter_context(shaped(f"br-{real.machines.name}", mbit_s))
             if round_trip_ms:
                 proxies = distant_hosts(Link(round_trip_ms), real.machines.addresses.values(), Path(directory))
-                bench = Bench(scene, str(network.enter_context(proxies)))
+                bench = replace(bench, ssh_config=str(network.enter_context(proxies)))
             results = run_in_turns((OURS, SCRIPT), partial(run_round, bench), rounds)
     print(f"{describe_machine(load_before)}\n")
     print("until every API server is ready")

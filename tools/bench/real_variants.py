@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import yaml
@@ -37,6 +37,7 @@ class Bench:
 
     scene: Scene
     ssh_config: str = "none"
+    policies: dict[str, object] = field(default_factory=dict)
 
     @property
     def ssh_options(self) -> tuple[str, ...]:
@@ -65,7 +66,7 @@ Variant = Callable[[Bench], ReportedResult]
 
 def run_product(bench: Bench) -> ReportedResult:
     """Run `orchestrator restore` as an operator would."""
-    inventory = bench.scene.with_policies("bench", {})
+    inventory = bench.scene.with_policies("bench", bench.policies)
     document = yaml.safe_load(inventory.read_text())
     document["defaults"]["config"] = bench.ssh_config
     inventory.write_text(yaml.safe_dump(document))
