@@ -93,6 +93,7 @@ VIEWS = {
     "PodDemands": "Pod",
     "PodImages": "Pod",
     "PodMetadata": "Pod",
+    "PodProbes": "Pod",
     "PodReport": "Pod",
     "PodGates": "Pod",
     "PodResources": "Pod",
@@ -316,6 +317,10 @@ _MESSAGES = {
     "BoundClaim": "3 volumeName string",
     "ClaimConditions": "3 status ClaimStatus",
     "ClaimStatus": "4 conditions []Condition",
+    "PodProbes": "2 spec ProbedSpec",
+    "ProbedSpec": "2 containers []ProbedContainer, 20 initContainers []ProbedContainer",
+    "ProbedContainer": "11 readinessProbe Probe, 22 startupProbe Probe",
+    "Probe": "4 periodSeconds int32",  # the API server sets it in every probe
     "PodGates": "2 spec GatedSpec, 3 status GatedStatus",
     "GatedSpec": "28 readinessGates []ReadinessGate",
     "ReadinessGate": "1 conditionType string",

@@ -68,6 +68,7 @@ class PodListing:
         parking: Which pods are parked, and on which workers pods stop. None means that they stop on every worker.
         services: The Services whose pods change, or None if that is unknown.
         disk_hosts: The hosts that have CSI volumes.
+        stalled_nodes: After a long outage, the Nodes whose pods stay ready if kubelet restarts.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
@@ -77,6 +78,7 @@ class PodListing:
     parking: Parking | None = None
     services: Sequence[ChangedService] | None = None
     disk_hosts: Collection[str] = ()
+    stalled_nodes: Collection[str] = ()
 
     def newer_pods(self, host: Host) -> list[HostPod]:
         """Return the running pods that the snapshot does not bind to this host."""

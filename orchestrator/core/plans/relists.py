@@ -10,6 +10,7 @@ fails, the workers phase reaches the same state.
    kube-proxy restarts with its kubelet if the Service `kubernetes` is unreachable there.
 2. The other kube-proxies restart once the restored DNS is ready or, if DNS is unchanged, once all those Services are.
    If the Services cannot start early, the kube-proxies keep running.
+3. After a lost quorum, every kubelet has backed off and starts no new pod. It restarts where no Service can notice.
 """
 
 import math
@@ -76,8 +77,9 @@ class RelistPlanner:
         # A kube-proxy that relists drops the newer pods, which may still serve. Only DNS is worth that.
         awaited = self._dns or services
         first = self._covering_nodes(awaited)
-        nodes = [*first, *self._hints.parked_by_node, *self._covering_nodes(services), *self._spare_nodes(services)]
-        steps = [self._relist_step(self._workers[node]) for node in dict.fromkeys(nodes) if node in self._workers]
+        wanted = [*first, *self._hints.parked_by_node, *self._covering_nodes(services), *self._spare_nodes(services)]
+        nodes = dict.fromkeys(wanted)
+        steps = [self._relist_step(self._workers[node]) for node in nodes if node in self._workers]
         batch = self.inventory.policies.workers.batch_size(len(self.inventory.workers))
         count = math.ceil(len(first) / batch) * batch
         yield from steps[:count]
@@ -86,6 +88,18 @@ class RelistPlanner:
             yield from map(self._dns_step, paused)
             yield from self._proxy_steps(self.inventory.hosts_to_stop)
         yield from steps[count:]
+        for node, worker in self._workers.items():
+            if node not in nodes and self._is_stalled(worker):
+                yield self._relist_step(worker, is_stalled=True)
+
+    def _is_stalled(self, worker: Host) -> bool:
+        """Return whether kubelet should restart only so that it notices new pods."""
+        listing = self.pod_listing
+        if worker.node not in listing.stalled_nodes or not self._is_only_restart(worker):
+            return False
+        if listing.newer_pods(worker) and (listing.services is None or listing.services):  # they may still serve
+            return False
+        return not any(pod.is_stateful for pod in listing.by_host[worker.name])
 
     def _steps_on_release(self) -> Iterator[Step]:
         """Yield the steps for the workers that exchange disks, and so have stateful newer pods of their own.
@@ -112,11 +126,14 @@ class RelistPlanner:
             values = {**self._relist_values(workers[node]), "on_release": " ".join(uids)}
             yield pod_step(StepName.API_RELIST, workers[node].name, title, values, self._limit_s)
 
-    def _can_restart_on_release(self, worker: Host) -> bool:
+    def _is_only_restart(self, worker: Host) -> bool:
+        """Return whether an early restart saves the one of the workers phase."""
         restart = self.inventory.policies.workers.restart
         has_only_kubelet = managed_units(self.distro, worker) == kubelet_units(self.distro, worker)
-        is_only_restart = restart is Restart.IF_NEEDED or (restart is Restart.SERVICES and has_only_kubelet)
-        if not is_only_restart:  # a second would interrupt the released pod
+        return restart is Restart.IF_NEEDED or (restart is Restart.SERVICES and has_only_kubelet)
+
+    def _can_restart_on_release(self, worker: Host) -> bool:
+        if not self._is_only_restart(worker):  # a second would interrupt the released pod
             return False
         has_disks = worker.name in self.pod_listing.disk_hosts
         return has_disks and worker.node not in self._workers and self._stops_promptly(worker)
@@ -165,10 +182,13 @@ class RelistPlanner:
             **self._hints.for_stop(worker),
         }
 
-    def _relist_step(self, worker: Host) -> Step:
+    def _relist_step(self, worker: Host, *, is_stalled: bool = False) -> Step:
         policy = self.inventory.policies.pods
         values = self._relist_values(worker)
         title = "unless kubelet has relisted: terminate the newer pods, and restart kubelet"
+        if is_stalled:
+            values["stalled"] = "yes"
+            title = "terminate the newer pods, and restart kubelet, which has backed off during the outage"
         step = pod_step(StepName.API_RELIST, worker.name, title, values, policy.grace_limit_s)
         restored = f"{worker.paths.state}/{self.run}/restored"
         kubelet = f"{worker.units.kubelet}.service"

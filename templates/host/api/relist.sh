@@ -1,8 +1,10 @@
 # Restarts kubelet, so that it starts the restored pods without waiting for its own relist. The newer pods stop first.
 # Does nothing if kubelet has relisted already, or if only kubelet can terminate a newer pod properly.
 # values: limit_s drop_ins kubelet_units node kubeconfig [parked] [on_release] [chosen] [host_volumes] [sidecars]
+# values: [stalled]
 #   parked       the UIDs of the parked pods that will be bound to this host
 #   on_release   those from other hosts. If one is down while it waits for this kubelet, stateful pods may stop too.
+#   stalled      not empty to restart kubelet although no pod is missing yet, so that it notices new pods
 {% include "host/lib/kubernetes/newer_pods.sh" %}
 {% include "host/lib/kubernetes/gone_pods.sh" %}
 {% include "host/lib/kubernetes/reaches_api.sh" %}
@@ -40,6 +42,12 @@ could_forget_volume() (
     done
     exit 1
 )
+has_device_plugin() { # A new kubelet may reject a running pod whose device plugin has yet to register again.
+    for socket in /var/lib/kubelet/device-plugins/*; do
+        if [ -S "$socket" ] && [ "${socket##*/}" != kubelet.sock ]; then return 0; fi
+    done
+    return 1
+}
 await_parked_pod() { # If kubelet does not work after its restart, the run restarts no further worker early.
     read_clock
     until_s=$((now_s + 30))
@@ -51,10 +59,11 @@ await_parked_pod() { # If kubelet does not work after its restart, the run resta
 }
 
 if [ -e "$kubelet_hold" ] || [ -e "$STATE/$RUN/kubelet.stopped" ]; then exit 0; fi
+if [ -n "$stalled" ] && has_device_plugin; then exit 0; fi
 await_api_access "$STATE/$RUN" >/dev/null || exit 0
 missing=$(missing_pods) || exit 0
 find_pod_directory
-[ -n "$missing$parked" ] || exit 0
+[ -n "$missing$parked$stalled" ] || exit 0
 if has_set_up_parked_pod; then exit 0; fi # kubelet is starting it, and must not be interrupted.
 if [ -n "$on_release" ]; then
     [ -n "$(echo "$missing" | only_pods "$(printf '%s\n' $on_release)")" ] || exit 0

@@ -1,6 +1,8 @@
 """kubelet restarts early only where that harms no pod, and with `if-needed` only if it has not caught up."""
 
 import json
+import os
+import stat
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -177,3 +179,15 @@ def test_only_kube_proxy_is_restarted(pods):
 
     pods.started[0].wait(10)
     assert pods.alive == [False, True]
+
+
+@pytest.mark.parametrize(("stalled", "socket"), [("yes", "kubelet.sock"), ("", "kubelet.sock"), ("yes", "nvidia.sock")])
+def test_a_kubelet_that_has_backed_off_restarts_unless_a_device_plugin_runs(pods, stalled, socket):
+    pods.directory(9).mkdir(parents=True)
+    plugins = pods.host.root / "var/lib/kubelet/device-plugins"
+    plugins.mkdir()
+    os.mknod(plugins / socket, stat.S_IFSOCK | 0o600)
+
+    relist(pods, stalled=stalled)
+
+    assert pods.unit_changes == (["stop", "start"] if stalled and socket == "kubelet.sock" else [])

@@ -24,11 +24,16 @@ WORKER_FACTS = dict.fromkeys(("worker-1", "worker-2"), replace(HOST, kubelet=KUB
 PROXIES = ["api.proxy/worker-1", "api.proxy/worker-2"]
 
 
-def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED, disk_hosts=()):
-    """``pods`` are the newer pods of worker-1."""
+def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED, disk_hosts=(), stalled=(), known=()):
+    """``pods`` are the pods of worker-1. They are newer unless ``known`` has their UIDs."""
     plan = builders.plan(builders.inventory(restart=restart))
     pod_listing = PodListing(
-        {"worker-1": pods, "worker-2": ()}, {}, parking=Parking(pods=parked), services=services, disk_hosts=disk_hosts
+        {"worker-1": pods, "worker-2": ()},
+        {"worker-1": known},
+        parking=Parking(pods=parked),
+        services=services,
+        disk_hosts=disk_hosts,
+        stalled_nodes=stalled,
     )
     phases = RelistPlanner(plan.inventory, WORKER_FACTS, KUBLR, plan.run, pod_listing).add_to(plan.phases)
     steps = [step for phase in phases for step in phase.pod_steps]
@@ -90,3 +95,24 @@ def test_a_worker_with_a_newer_database_restarts_early_only_for_an_arriving_disk
     pods = (replace(DATABASE, grace_s=grace_s),)
     assert early_steps(pods=pods, parked=(arriving,), disk_hosts=disk_hosts) == expected
     assert early_steps(pods=pods, parked=(arriving,), disk_hosts=disk_hosts, restart=Restart.REBOOT) == []
+
+
+STATELESS = HostPod("stateless", "shop", "web-1", ("c1",))
+OTHER = ChangedService("shop/other", loses_all=False)
+
+
+@pytest.mark.parametrize(
+    ("services", "settings", "restarts"),
+    [
+        ((), {}, True),
+        ((), {"stalled": ()}, False),
+        ((), {"restart": Restart.PODS}, False),
+        ((), {"pods": (STATELESS,)}, True),
+        ((OTHER,), {"pods": (STATELESS,)}, False),
+        ((OTHER,), {"pods": (STATELESS,), "known": ("stateless",)}, True),
+        ((), {"pods": (DATABASE,), "known": ("newer",)}, False),
+    ],
+)
+def test_a_kubelet_that_has_backed_off_restarts_last_and_only_if_no_service_can_notice(services, settings, restarts):
+    steps = early_steps(*services, **{"stalled": ("worker-1",)} | settings)
+    assert steps == early_steps(*services, **settings | {"stalled": ()}) + ["api.relist/worker-1"] * restarts
