@@ -341,11 +341,7 @@ class _UnfinishedJob:
             return self._harm(f"{what}; before Kubernetes 1.22, a Job cannot be suspended")
         # A CronJob's next run does the work, and whoever has suspended the live Job wants it so.
         awaits_operator = self.cron_job is None and cause not in _NOT_AWAITED
-        run = None
-        if self.is_withdrawn:
-            run = self._unrepeated(RunOutcome.WITHDRAWN)
-        elif cause in _OUTCOMES:
-            run = self._unrepeated(_OUTCOMES[cause])
+        run = self._unrepeated(RunOutcome.WITHDRAWN if self.is_withdrawn else _OUTCOMES.get(cause, RunOutcome.UNKNOWN))
         suspension = ProtectiveWrite(
             kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator, run=run
         )

@@ -186,11 +186,11 @@ def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
             patch = {"spec": {**retain, "claimRef": {"uid": None, "resourceVersion": None}}}
         case WriteKind.SKIP_RUNS | WriteKind.RECORD_RUN:
             patch = {"status": {"lastScheduleTime": write.argument}}
-        case WriteKind.SUSPEND_JOB:  # before Kubernetes 1.36, the controller lets its deadline run on
+        case WriteKind.SUSPEND_JOB if write.run:  # before Kubernetes 1.36, the controller lets its deadline run on
             patch = {"spec": {"suspend": True}, "status": {"startTime": None}}
         case WriteKind.RESTART_DEADLINE:
             patch = {"status": {"startTime": None}}
-        case WriteKind.SUSPEND_CRON_JOB:
+        case WriteKind.SUSPEND_JOB | WriteKind.SUSPEND_CRON_JOB:  # a plan before format 19 must get the same copy
             patch = {"spec": {"suspend": True}}
         case WriteKind.FINISH_JOB | WriteKind.KEEP_INDEXES:
             patch = {"status": json.loads(write.argument)}

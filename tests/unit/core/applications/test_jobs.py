@@ -5,10 +5,12 @@ import pytest
 
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.later_work import later_jobs
-from orchestrator.core.model.applications import RestoredObjects
+from orchestrator.core.applications.writes import new_values
+from orchestrator.core.model.applications import ProtectiveWrite, RestoredObjects, WriteKind
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.plan.applications import check_lines, release_lines
 from orchestrator.core.report.plan.protection import protection_lines
+from orchestrator.kubernetes.outlines import patch_object
 from tests.unit.core.applications.objects import (
     NOW_S,
     effects,
@@ -176,6 +178,15 @@ def test_work_that_has_failed_or_may_be_reverted_is_suspended(status, fields, ow
     assert not restored.get("Job", "shop/pay").status.HasField("startTime")
     assert not restored.names("Pod")
     assert any(write.awaits_operator for write in forecast.writes) is (not owner)
+
+
+def test_a_suspension_in_an_older_plan_changes_nothing_else_so_that_its_copy_keeps_its_hash():
+    snapshot = forecast_input([job(STARTED)]).snapshot
+    write = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", awaits_operator=True)
+
+    (value,) = new_values([write], snapshot, None).values()
+
+    assert value == patch_object("Job", snapshot.value("Job", "shop/pay"), {"spec": {"suspend": True}})
 
 
 def suspended_job():
