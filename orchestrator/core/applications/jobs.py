@@ -322,11 +322,12 @@ class _UnfinishedJob:
     def _deleted_harm(self) -> Harm:
         what = "will run again, although it has finished or was deleted"
         # A CronJob deletes its old runs. The deletion of any other Job may be what the restore is to undo.
-        has_cron_job = self._is_cron_job_restored() and not self.forecast_input.is_deleted(
-            "CronJob", self.cron_job or ""
-        )
         is_after_restore = self.evidence.may_be_restored or self.evidence.rolled_back is not None
-        if not has_cron_job or is_after_restore or self._may_be_working():
+        if not self._is_cron_job_restored() or is_after_restore or self._may_be_working():
+            return self._hold(what, SuspensionCause.DELETED)
+        # A run that went with its CronJob is left to the operator. But without a suspension, it would strike again.
+        can_suspend = not self.forecast_input.has_old_job_controllers
+        if can_suspend and self.forecast_input.is_deleted("CronJob", self.cron_job or ""):
             return self._hold(what, SuspensionCause.DELETED)
         run = None
         if self.work.others and not self._has_later_run():

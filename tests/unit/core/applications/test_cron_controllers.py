@@ -10,8 +10,9 @@ from orchestrator.core.applications.cron import latest_slot
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.jobs import has_old_job_controllers
 from orchestrator.core.model.settings import PlannedSettings
+from orchestrator.core.report.plan.applications import effects_to_check
 from orchestrator.core.text import format_utc
-from tests.unit.core.applications.objects import NOW_S, forecast_input, pod, protect, running, stored
+from tests.unit.core.applications.objects import NOW_S, forecast_input, plan_of, pod, protect, running, stored
 
 OLD = {"has_old_job_controllers": True}
 DAY_S = int(timedelta(days=1).total_seconds())
@@ -65,6 +66,16 @@ def test_an_old_cluster_says_that_a_job_runs_again_and_leaves_it_alone():
     (effect,) = forecast.applications.effects
     assert effect.what.startswith("will run again")
     assert effect.what.endswith("cannot be suspended")
+    assert effects_to_check(plan_of(forecast)) == (effect,)
+
+
+def test_an_old_cluster_does_not_repeat_the_run_of_a_deleted_cron_job():
+    clean_up = [stored("Job", "shop/night-1", owner="CronJob night"), pod("night-1-bbbbb", "Job night-1")]
+
+    _, copy = protect(forecast_input([cron_job("0 2 * * *", NOW_S - 3630), *clean_up], [], [], **OLD))
+
+    assert not copy.names("Job")
+    assert not copy.names("Pod")
 
 
 @pytest.mark.parametrize("protects", [True, False])
