@@ -20,7 +20,7 @@ from orchestrator.core.applications.cron import Timetable, depends_on_controller
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.reverted_work import WorkAtStake
-from orchestrator.core.applications.run_outcomes import scheduled_run_outcome, was_scheduled
+from orchestrator.core.applications.run_outcomes import has_idle_successor, scheduled_run_outcome, was_scheduled
 from orchestrator.core.model.applications import SCHEDULED_AGAIN, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
 from orchestrator.core.text import format_utc
@@ -109,7 +109,7 @@ class _ScheduledCronJob:
         ran_s = self.traces.last_run_s.get(self.name, 0)
         if self.live_object:
             ran_s = max(ran_s, self.live_object.status.lastScheduleTime.seconds)
-        elif self._may_have_run_unseen() and (due := self._last_due_run(max(ran_s, known_s))):
+        if self._may_have_run_unseen() and (due := self._last_due_run(max(ran_s, known_s))):
             return due
         if ran_s > known_s:
             return _Run(ran_s, ran_s, is_certain=True)
@@ -118,6 +118,8 @@ class _ScheduledCronJob:
     def _may_have_run_unseen(self) -> bool:
         if not was_scheduled(self.forecast_input, self.name):
             return False
+        if self.live_object:
+            return has_idle_successor(self.forecast_input, self.name)
         return self.is_deleted or not self.traces.shows_every_run(self.name)  # its pods go with it
 
     def _last_due_run(self, after_s: int) -> _Run | None:
@@ -126,6 +128,8 @@ class _ScheduledCronJob:
         until_s = int(self.forecast_input.now_s)
         if self.forecast_input.stopped_s and not self.is_deleted:
             until_s = min(until_s, int(self.forecast_input.stopped_s))
+        if self.live_object:  # it has replaced the one that ran, and the runs that are due since are its own
+            until_s = min(until_s, last_run_s(self.live_object))
         spec = self.cron_job.spec
         for timetable in self._timetables(None):
             if due_s := timetable.latest(after_s, until_s):

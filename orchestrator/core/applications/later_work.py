@@ -14,7 +14,7 @@ from orchestrator.core.applications.job_roles import writable_resources
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.applications.reverted_work import later_work_at_stake
+from orchestrator.core.applications.reverted_work import later_work_at_stake, rewriting_verbs
 from orchestrator.core.applications.scope import CopyScope
 from orchestrator.core.applications.volumes import VOLUME, keep_volume, pvc_name
 from orchestrator.core.applications.writes import can_write, lacks_key, new_values
@@ -28,7 +28,7 @@ from orchestrator.core.times import to_unix_time
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating
-from orchestrator.kubernetes.registry import parse_key
+from orchestrator.kubernetes.registry import ObjectKey, parse_key
 
 _MAX_RANGES = 128
 """etcd's default limit for the operations of one transaction."""
@@ -112,7 +112,7 @@ def later_jobs(
         restores_volumes=plan.inventory.policies.volumes is not Volumes.NONE,
         has_old_job_controllers=plan.applications.restored.has_old_job_controllers,
     )
-    keys = None if written is None else [parse_key(restored.prefix, key) for key in written]
+    keys = None if written is None else _declared_writes(written, restored, live, changes)
     work = later_work_at_stake(plan.applications.restored, keys)
     harms = [*job_harms(forecast_input, PodGroups(forecast_input), work), *cron_job_harms(forecast_input, work)]
     if is_after_restore:
@@ -130,6 +130,19 @@ def later_jobs(
     gaps += [f"{subject} (changed after the plan) may run again: its encryption key is missing" for subject in locked]
     lacking = (*lacking_keys(forecast_input, harms), *locked)
     return LaterWork(writes=tuple(dict.fromkeys(writes)), gaps=tuple(gaps), lacking_keys=lacking)
+
+
+def _declared_writes(
+    written: Collection[bytes], restored: OutlineStore, live: OutlineStore, changed: Collection[tuple[str, str]]
+) -> list[ObjectKey]:
+    """Leave out the CronJobs that have only a new status. Each run writes that of its own, and `edit` names them."""
+    keys = []
+    for etcd_key in written:
+        key = parse_key(restored.prefix, etcd_key)
+        is_recorded = key.resource == "cronjobs" and ("CronJob", key.full_name) in changed
+        if not is_recorded or rewriting_verbs(restored, live, "CronJob", key.full_name):
+            keys.append(key)
+    return keys
 
 
 def _reopened_runs(

@@ -112,12 +112,12 @@ def _changes(
         elif full_name not in live.names(kind):
             verbs = _DELETING
         else:
-            verbs = _rewriting_verbs(snapshot, live, kind, full_name)
+            verbs = rewriting_verbs(snapshot, live, kind, full_name)
         if verbs:
             yield _Change(ObjectKey(resource, namespace, name), verbs)
 
 
-def _rewriting_verbs(snapshot: OutlineStore, live: OutlineStore, kind: str, name: str) -> frozenset[str] | None:
+def rewriting_verbs(snapshot: OutlineStore, live: OutlineStore, kind: str, name: str) -> frozenset[str] | None:
     """Return None if the object is the same. Equal bytes show that without any key."""
     if snapshot.value(kind, name) == live.value(kind, name):
         return None

@@ -15,16 +15,28 @@ def was_scheduled(forecast_input: ForecastInput, cron_job: str) -> bool:
 
 
 def is_withdrawn(forecast_input: ForecastInput, cron_job: str) -> bool:
-    """Return whether a CronJob is suspended or deleted now. It may be what has caused the restore."""
+    """Return whether someone has suspended or deleted a CronJob since the snapshot. It may have caused the restore."""
     live_object = forecast_input.live_object("CronJob", cron_job)
     if live_object is None:
         return forecast_input.is_deleted("CronJob", cron_job)
-    return bool(live_object.spec.suspend) or is_terminating(live_object)
+    stored = forecast_input.snapshot.get("CronJob", cron_job)
+    was_suspended = stored is not None and stored.spec.suspend  # people start the runs of such a one themselves
+    return (live_object.spec.suspend and not was_suspended) or is_terminating(live_object)
+
+
+def has_idle_successor(forecast_input: ForecastInput, cron_job: str) -> bool:
+    """Return whether a CronJob was deleted and recreated, and has not run since. Then nothing records its last run."""
+    live_object = forecast_input.live_object("CronJob", cron_job)
+    if live_object is None or live_object.status.lastScheduleTime.seconds:
+        return False
+    return forecast_input.is_replaced("CronJob", cron_job)
 
 
 def scheduled_run_outcome(forecast_input: ForecastInput, traces: JobTraces, cron_job: str, run_s: int) -> RunOutcome:
     if is_withdrawn(forecast_input, cron_job):
         return RunOutcome.WITHDRAWN
+    if has_idle_successor(forecast_input, cron_job):  # it is still wanted, so its token must be renewed
+        return RunOutcome.UNKNOWN
     names = (f"{cron_job}-{run_s // 60}", f"{cron_job}-{run_s}")  # up to Kubernetes 1.20, in seconds
     for name in names:
         if not forecast_input.is_deleted("Job", name):

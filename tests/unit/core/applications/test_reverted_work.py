@@ -141,6 +141,20 @@ def test_the_table_holds_for_generated_clusters():
             assert ("create job --from=cronjob/night" in text) is bool(other or state != "succeeded"), seed
 
 
+@pytest.mark.parametrize(
+    ("created", "token", "is_started"),
+    [
+        pytest.param("2030-01-02T02:30:00Z", b"a", False, id="after the run"),
+        pytest.param("2030-01-02T02:30:00Z", b"b", True, id="after a renewal"),
+        pytest.param("2030-01-02T01:00:00Z", b"a", True, id="before a run that is still to come"),
+    ],
+)
+def test_a_recreated_cron_job_has_no_record_of_its_last_run(created, token, is_started):
+    successor = stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, uid="2", creationTimestamp=created)
+
+    assert decide([secret(b"a")], [successor, secret(token)])[0] is is_started
+
+
 def rule(group, resource, verb, *names):
     return [{"apiGroups": [group], "resources": [resource], "verbs": [verb], "resourceNames": list(names)}]
 
@@ -273,6 +287,18 @@ def test_a_clean_up_that_was_running_and_was_withdrawn_does_not_strike_again(own
         assert shlex.split(command)[3] in ("get", "delete")
 
 
+@pytest.mark.parametrize(("state", "commands"), [("succeeded", 1), ("failed", 2)])
+def test_a_manual_run_of_a_cron_job_that_is_always_suspended_is_not_withdrawn(state, commands):
+    common = [cron_job(2, suspend=True), *role()]
+    snapshot = [*common, web(0), installer("running", "CronJob night")]
+
+    forecast, _ = protect(forecast_input(snapshot, [*common, web(3), installer(state, "CronJob night")]))
+
+    releases = release_lines(plan_of(forecast))
+    assert len(releases) == commands
+    assert "may have written Deployment shop/web" in releases[0][0]
+
+
 def test_a_job_whose_deadline_has_passed_without_a_pod_starts_anew():
     waiting = stored("Job", "shop/install", {}, {"startTime": "2030-01-01T00:00:00Z"})
 
@@ -285,6 +311,8 @@ def test_a_job_whose_deadline_has_passed_without_a_pod_starts_anew():
 
 AFTER_PLAN = {
     "nothing": ([], False, None),
+    "its own status": ([b"/registry/cronjobs/shop/night"], False, None),
+    "a new CronJob": ([b"/registry/cronjobs/shop/day"], False, "CronJob shop/day"),
     "a Secret": ([b"/registry/secrets/shop/token"], True, None),
     "another namespace": ([b"/registry/secrets/bank/token"], False, None),
     "a Deployment": ([b"/registry/deployments/shop/web"], False, "Deployment shop/web"),
