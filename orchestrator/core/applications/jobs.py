@@ -9,7 +9,7 @@ A Job that is unfinished in the snapshot gets these edits:
     has completed                      its status is copied
     ... and the volumes are reverted   suspended, because its work may be reverted too
     ... and its Secret is reverted     suspended, for the same reason; a CronJob's run is repeated instead
-    ... and its other work is          its status is copied, and the result names that work; suspended if it has a TTL
+    ... and its other work is          its status is copied, and the result names that work; it loses its TTL
     has failed without any pod         its deadline starts anew
     has failed                         suspended, because the disaster may be the cause
     has completed some indexes         those are copied; suspended if the volumes are reverted, or without indexes
@@ -50,12 +50,7 @@ from orchestrator.kubernetes.outlines import (
 _INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
 _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "will repeat the work that it has done since the snapshot"
-_NOT_AWAITED = (SuspensionCause.SUSPENDED, SuspensionCause.WORK_REVERTED)
-_OUTCOMES = {
-    SuspensionCause.FAILED: RunOutcome.FAILED,
-    SuspensionCause.SECRETS_REVERTED: RunOutcome.SUCCEEDED,
-    SuspensionCause.WORK_REVERTED: RunOutcome.SUCCEEDED,
-}
+_OUTCOMES = {SuspensionCause.FAILED: RunOutcome.FAILED, SuspensionCause.SECRETS_REVERTED: RunOutcome.SUCCEEDED}
 
 
 def has_old_job_controllers(settings: PlannedSettings) -> bool:
@@ -217,9 +212,7 @@ class _UnfinishedJob:
             return self._hold(what, cause)
         run = None
         if self.work.others and not self._has_later_run():  # the CronJob's own edit names those objects
-            run = self._unrepeated(RunOutcome.SUCCEEDED)
-            if self._would_expire() and not self.forecast_input.has_old_job_controllers:
-                return self._hold(what, SuspensionCause.WORK_REVERTED)
+            run = self._unrepeated(RunOutcome.SUCCEEDED).model_copy(update={"loses_ttl": self._would_expire()})
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status, run=run)
@@ -341,7 +334,7 @@ class _UnfinishedJob:
         if self.forecast_input.has_old_job_controllers:
             return self._harm(f"{what}; before Kubernetes 1.22, a Job cannot be suspended")
         # A CronJob's next run does the work, and whoever has suspended the live Job wants it so.
-        awaits_operator = self.cron_job is None and cause not in _NOT_AWAITED
+        awaits_operator = self.cron_job is None and cause is not SuspensionCause.SUSPENDED
         run = self._unrepeated(RunOutcome.WITHDRAWN if self.is_withdrawn else _OUTCOMES.get(cause, RunOutcome.UNKNOWN))
         suspension = ProtectiveWrite(
             kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator, run=run

@@ -192,6 +192,8 @@ def _patch(write: ProtectiveWrite, old: Outline) -> Patch:
             patch = {"status": {"startTime": None}}
         case WriteKind.SUSPEND_JOB | WriteKind.SUSPEND_CRON_JOB:  # a plan before format 19 must get the same copy
             patch = {"spec": {"suspend": True}}
+        case WriteKind.FINISH_JOB if write.run and write.run.loses_ttl:
+            patch = {"spec": {"ttlSecondsAfterFinished": None}, "status": json.loads(write.argument)}
         case WriteKind.FINISH_JOB | WriteKind.KEEP_INDEXES:
             patch = {"status": json.loads(write.argument)}
         case WriteKind.FORGET_RUN:

@@ -292,7 +292,6 @@ class SuspensionCause(StrEnum):
     PROGRESSED = "progressed"
     VOLUMES_REVERTED = "volumes-reverted"
     SECRETS_REVERTED = "secrets-reverted"
-    WORK_REVERTED = "work-reverted"
     SUSPENDED = "suspended"
     UNKNOWN = "unknown"
 

@@ -68,9 +68,11 @@ class UnrepeatedRun(Frozen):
         cron_job: Its CronJob, as `NAMESPACE/NAME`, if the restored data has one.
         due_utc: When it was due, if the snapshot lacks its Job.
         reverted: The reverted objects that it could have written, for people.
+        loses_ttl: Whether the finished Job's TTL is removed, because only a copy of that Job can repeat its work.
     """
 
     outcome: RunOutcome
     cron_job: str | None = None
     due_utc: str | None = None
     reverted: tuple[str, ...] = ()
+    loses_ttl: bool = False

@@ -35,7 +35,9 @@ def deploy(plane, slot_s):
             space.kubectl("create", "secret", "generic", "token", "--from-literal=token=old")
     for name, replicas in (("drill", 1), ("scale", 0), ("clean-up", 0)):
         Namespace(plane, name).kubectl("create", "deployment", "web", "--image=app:1", f"--replicas={replicas}")
-    Namespace(plane, "install").create("batch/v1", "Job", "setup", spec={"template": POD})
+    Namespace(plane, "install").create(
+        "batch/v1", "Job", "setup", spec={"template": POD, "ttlSecondsAfterFinished": 3600}
+    )
     create_volume(plane, "old")
     hook = {"name": "gone.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"]}
     hook["clientConfig"] = {"service": {"namespace": "gone", "name": "gone"}}
@@ -171,6 +173,7 @@ def test_a_run_that_has_scaled_a_shop_is_named_and_its_command_starts_it(restore
 
 def test_an_installer_stays_complete_and_its_command_starts_a_copy(restored):
     assert restored["install"].names("pods") == []
+    assert "ttlSecondsAfterFinished" not in restored["install"].get("job/setup")["spec"]
     ((sentence, command),) = restored.releases("install")
     assert "may have written ConfigMap install/settings, which" in sentence
 

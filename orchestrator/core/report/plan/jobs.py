@@ -17,12 +17,11 @@ SUSPENSIONS = {
     SuspensionCause.PROGRESSED: "it has done a part of its work since the snapshot",
     SuspensionCause.VOLUMES_REVERTED: "it has completed since the snapshot, but its volumes may be reverted",
     SuspensionCause.SECRETS_REVERTED: "it has completed since the snapshot, but may have written reverted Secrets",
-    SuspensionCause.WORK_REVERTED: "it has completed since the snapshot, and its TTL would delete it",
     SuspensionCause.SUSPENDED: "someone has suspended it since the snapshot",
     SuspensionCause.UNKNOWN: "it may have finished since the snapshot",
 }
 """The restore removes the evidence, and the operator needs it to choose between resuming and deleting the Job."""
-_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED, SuspensionCause.WORK_REVERTED)
+_COMPLETED = (SuspensionCause.VOLUMES_REVERTED, SuspensionCause.SECRETS_REVERTED)
 _ENDINGS = {RunOutcome.FAILED: ", which has failed", RunOutcome.INTERRUPTED: ", which the restore ends unfinished"}
 _GENERATED_LABELS = dict.fromkeys(
     ("controller-uid", "job-name", "batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name")
@@ -91,6 +90,8 @@ def announce_suspension(write: ProtectiveWrite) -> str:
 
 def _describe_run(name: str, run: UnrepeatedRun) -> str:
     state = f"Job {name} will not run again"
+    if run.loses_ttl:
+        state += ", and stays without its TTL until you delete it"
     if run.due_utc:
         state = f"CronJob {name} will not repeat its run of {run.due_utc}{_ENDINGS.get(run.outcome, '')}"
     if run.reverted:

@@ -245,7 +245,7 @@ def installer(state, owner="", **spec):
         ("", {}, NOISE[0], "finish-job", False, None),
         ("", {}, RENEWALS["a new Secret"], "suspend-job", True, "delete"),
         ("", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "patch"),
-        ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "suspend-job", False, "delete"),
+        ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "patch"),
         ("CronJob night", {}, NOISE[0], "finish-job", False, None),
         ("CronJob night", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "create"),
         ("CronJob night", {}, RENEWALS["a new Secret"], None, False, None),
@@ -285,6 +285,16 @@ def test_a_clean_up_that_was_running_and_was_withdrawn_does_not_strike_again(own
     assert "shop/install" not in forecast.applications.restored.jobs
     for _, command in release_lines(plan_of(forecast)):
         assert shlex.split(command)[3] in ("get", "delete")
+
+
+@pytest.mark.parametrize(("replicas", "keeps_ttl"), [(0, True), (3, False)])
+def test_no_ttl_deletes_a_job_from_which_the_result_starts_a_copy(replicas, keeps_ttl):
+    snapshot = [installer("running", ttlSecondsAfterFinished=9), web(0), *role()]
+
+    forecast, copy = protect(forecast_input(snapshot, [installer("succeeded"), web(replicas), *role()]))
+
+    assert copy.get("Job", "shop/install").spec.HasField("ttlSecondsAfterFinished") is keeps_ttl
+    assert ("without its TTL" in str(release_lines(plan_of(forecast)))) is not keeps_ttl
 
 
 @pytest.mark.parametrize(("state", "commands"), [("succeeded", 1), ("failed", 2)])

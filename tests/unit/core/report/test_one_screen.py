@@ -134,8 +134,8 @@ def test_lasting_suspensions_and_fences_are_never_cut(count, printed):
 
 
 def test_a_plan_prints_no_command_that_would_act_on_a_live_job():
-    run = UnrepeatedRun(outcome=RunOutcome.SUCCEEDED, reverted=("ConfigMap shop/new",))
-    job = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", cause=SuspensionCause.WORK_REVERTED, run=run)
+    run = UnrepeatedRun(outcome=RunOutcome.FAILED, reverted=("ConfigMap shop/new",))
+    job = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", cause=SuspensionCause.FAILED, run=run)
 
     text = str(summary_lines(with_writes(builders.plan(), job)))
 

@@ -30,7 +30,7 @@ from tools.docs import markdown
 
 DETAILS = ("8d5f1b0c2a3e4f60", "2893040912", "12,000")
 
-NEVER_AWAITED = {SuspensionCause.SUSPENDED, SuspensionCause.WORK_REVERTED}
+NEVER_AWAITED = {SuspensionCause.SUSPENDED}
 
 
 @pytest.fixture
@@ -87,13 +87,6 @@ def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys
     assert [line.strip() for line in screen.splitlines() if "job/pay0" in line] == expected
     assert screen.index("error:") < screen.index(expected[0])
     assert screen.endswith(f"next: orchestrator resume -i prod-1.yml {run.plan.run}\n")
-
-
-def test_a_completed_job_with_a_ttl_has_both_commands_although_nothing_waits_for_it(run):
-    write = ProtectiveWrite(kind=WriteKind.SUSPEND_JOB, name="shop/pay", cause=SuspensionCause.WORK_REVERTED)
-    run = replace(run, health=ApplicationHealth(later_protections=(write,)))
-
-    assert [text.split()[3] for _, text in run.lines() if "job/pay" in text] == ["delete", "patch"]
 
 
 def test_the_manual_shows_the_whole_screen_after_a_crash(capsys):
