@@ -108,7 +108,7 @@ class StepName(StrEnum):
     API_KUBELET = "api.kubelet"  # start a kubelet that down.workloads has held
     API_PAUSE = "api.pause"  # on a master, stop kubelet so that the newer DNS pods keep serving
     API_DNS = "api.dns"  # stop those pods, and start kubelet
-    API_RELIST = "api.relist"  # restart a worker's kubelet, because a Service or a parked pod waits for it
+    API_RELIST = "api.relist"  # restart a worker's kubelet, because a Service or a pod waits for it
     API_PROXY = "api.proxy"  # restart kube-proxy
     API_NODE = "api.node"  # start the kubelet of a rebuilt host whose control plane runs as units
     API_PROVEN = "api.proven"  # record that every member was verified to have the snapshot's data
