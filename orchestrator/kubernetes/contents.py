@@ -162,9 +162,13 @@ class Contents(Frozen):
 
 
 class ContentsReader:
-    """Builds a ``Contents`` from the live keys: call ``add`` for each key, then ``result``."""
+    """Builds a ``Contents`` from the live keys: call ``add`` for each key, then ``result``.
 
-    def __init__(self) -> None:
+    PVs and PVCs take most of the time. A caller that needs only the prefix and the ``cluster_facts`` can skip them.
+    """
+
+    def __init__(self, *, skips_volumes: bool = False) -> None:
+        self._readers = _READERS if skips_volumes else _READERS | _VOLUME_READERS
         self._folders = KeyCounter()
         self._encrypted: Counter[tuple[bytes, str, str]] = Counter()
         self._objects: dict[KnownDirectory, list[tuple[bytes, object]]] = {}
@@ -180,7 +184,7 @@ class ContentsReader:
         if encryption:
             self._encrypted[user_key.rpartition(b"/")[0], *encryption] += 1
         if known:
-            read = None if encryption else _READERS.get(known.kind.partition(b"/")[0])
+            read = None if encryption else self._readers.get(known.kind.partition(b"/")[0])
             self._objects.setdefault(known, []).append((user_key, _read(read, read_value(pair)) if read else None))
 
     def result(self) -> Contents:
@@ -267,11 +271,13 @@ def read_uid(value: bytes) -> str:
 
 _READERS: dict[bytes, Callable[[bytes], object]] = {
     b"leases": lambda value: read_lease(value).renewed_at_utc,
-    b"persistentvolumes": read_volume,
-    b"persistentvolumeclaims": read_pvc,
     b"apiextensions.k8s.io": _definition,
     b"mutatingwebhookconfigurations": _webhooks("mutating"),
     b"validatingwebhookconfigurations": _webhooks("validating"),
     b"namespaces": read_uid,
 }
 """The reader for each well-known resource. Nodes and master leases need none, because only their names matter."""
+_VOLUME_READERS: dict[bytes, Callable[[bytes], object]] = {
+    b"persistentvolumes": read_volume,
+    b"persistentvolumeclaims": read_pvc,
+}

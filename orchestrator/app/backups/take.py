@@ -1,7 +1,7 @@
 """The `backup` command: take a snapshot of the member with the highest revision.
 
-The snapshot is verified on its host and again on the laptop. There it waits in a spool, which is a private directory
-for temporary files, until it is stored.
+The snapshot is verified on the laptop. There it waits in a spool, which is a private directory for temporary files,
+until it is stored.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

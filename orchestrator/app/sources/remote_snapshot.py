@@ -167,7 +167,7 @@ async def take_snapshot(
 
 def verify_download(part: Path, *consumers: KeyConsumer) -> SnapshotFacts:
     """Verify a snapshot in a spool, and describe it and the Kubernetes cluster in it. Raises SnapshotJobError."""
-    reader = ContentsReader()
+    reader = ContentsReader(skips_volumes=True)
     try:
         facts = open_snapshot(part, reader, *consumers).facts
     except SnapshotError as error:

@@ -24,8 +24,8 @@ from orchestrator.kubernetes.volumes import Pvc, Volume
 MOMENT = datetime(2026, 11, 22, 12, 30, 1, 250_000, tzinfo=UTC)
 
 
-def contents(values: dict[str, bytes], prefix: str = "/registry/") -> Contents:
-    reader = ContentsReader()
+def contents(values: dict[str, bytes], prefix: str = "/registry/", **options: bool) -> Contents:
+    reader = ContentsReader(**options)
     for revision, (key, value) in enumerate(values.items(), start=2):
         full_key = f"{prefix}{key}".encode()
         reader.add(full_key, pair_of(full_key, value, revision), revision)
@@ -201,3 +201,9 @@ def test_no_key_raises(keys: list[bytes]) -> None:
     for key in keys:
         reader.add(key, pair_of(key, b"", 2), 2)
     assert sum(row.objects for row in reader.result().objects) == len(keys)
+
+
+def test_cluster_facts_do_not_depend_on_the_volumes() -> None:
+    skipping = contents(CLUSTER, skips_volumes=True)
+    assert skipping.cluster_facts == contents(CLUSTER).cluster_facts
+    assert not skipping.volumes
