@@ -5,6 +5,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, partial
+from itertools import batched
 
 from orchestrator.etcd.keyspace import REVISION_BYTES, Keyspace, user_key
 from orchestrator.etcd.live import read_value
@@ -16,6 +17,7 @@ _KINDS = KINDS | OTHER_KINDS
 _RESOURCES = {kind: resource for resource, kind in _KINDS.items()}
 _DIRECTORIES = {kind: key_directory(resource) for resource, kind in _KINDS.items()}
 _UNINDEXED = NOT_SERVED | {"events"}
+_BATCH_OBJECTS = 1000
 _DELETION_MARK = re.compile(b"deletionTimestamp")
 
 Encrypt = Callable[[bytes, bytes, bytes], bytes]
@@ -49,6 +51,7 @@ class OutlineStore:
         self, prefix: bytes, decrypt: Decrypt = without_keys, read_pair: Callable[[int], memoryview] | None = None
     ) -> None:
         self._read_pair = read_pair
+        self._is_from_other_file = False
         self.prefix = prefix
         self.decrypt = decrypt
         self.encrypt: Encrypt = _cannot_encrypt
@@ -67,6 +70,7 @@ class OutlineStore:
         changed = OutlineStore(self.prefix, self.decrypt, self._read_pair)
         changed.encrypt = self.encrypt
         changed.verify = self.verify
+        changed._is_from_other_file = self._is_from_other_file
         for kind, objects in self._stored.items():
             changed._stored[kind] = dict(objects)
         for etcd_key, value in values.items():
@@ -77,15 +81,22 @@ class OutlineStore:
                 changed.put(kind_of(key.resource), key.full_name, value)
         return changed
 
-    def without_file(self, snapshot: OutlineStore) -> OutlineStore:
-        """Return an equal store, which has the changed values in memory, and reads the others from the snapshot."""
+    def without_file(self, snapshot: OutlineStore, after_batch: Callable[[], None]) -> OutlineStore:
+        """Return an equal store, which has the changed values in memory, and reads the others from the snapshot.
+
+        This reads both files whole. ``after_batch`` can release what has been read.
+        """
         assert snapshot._read_pair is not None
-        store = OutlineStore(self.prefix, self.decrypt, partial(snapshot._read_pair))  # see ``has_base_of``
+        store = OutlineStore(self.prefix, self.decrypt, snapshot._read_pair)
+        store._is_from_other_file = True
         for kind, objects in self._stored.items():
-            for name in objects:
-                value = self.value(kind, name)
-                is_unchanged = name in snapshot.names(kind) and value == snapshot.value(kind, name)
-                store.put(kind, name, snapshot._stored[kind][name] if is_unchanged else value)
+            older = snapshot._stored[kind]
+            for names in batched(objects, _BATCH_OBJECTS, strict=False):
+                for name in names:
+                    value = self.value(kind, name)
+                    is_unchanged = name in older and value == snapshot.value(kind, name)
+                    store.put(kind, name, older[name] if is_unchanged else value)
+                after_batch()
         return store
 
     def names(self, kind: str) -> Collection[str]:
@@ -132,8 +143,14 @@ class OutlineStore:
         """Return whether ``with_changes`` left an object unchanged, so that it need not be decoded again."""
         return self.has_base_of(other) and self._stored[kind].get(name) == other._stored[kind].get(name)
 
+    def has_same_value(self, other: OutlineStore, kind: str, name: str) -> bool:
+        """Unlike ``shares``, this also recognizes the unchanged objects of a database that was read whole."""
+        if self._read_pair is other._read_pair and self._stored[kind].get(name) == other._stored[kind].get(name):
+            return True
+        return self.value(kind, name) == other.value(kind, name)
+
     def has_base_of(self, other: OutlineStore) -> bool:
-        return self._read_pair is other._read_pair
+        return self._read_pair is other._read_pair and self._is_from_other_file == other._is_from_other_file
 
     def get(self, kind: str, name: str, view: str | None = None) -> Outline | None:
         """Return an object, or one of its ``VIEWS``, or None if it is missing or unreadable."""

@@ -88,11 +88,13 @@ def read_volume(value: bytes) -> Volume:
 def read_pvc(value: bytes) -> Pvc:
     """Read a PersistentVolumeClaim. Raises ``ObjectError``."""
     pvc = open_object(value)
+    metadata = get_message(pvc, METADATA)
+    spec = get_message(pvc, SPEC)
     return Pvc(
-        namespace=get_text(pvc, METADATA, _NAMESPACE),
-        name=get_text(pvc, METADATA, NAME),
-        storage_class=get_text(pvc, SPEC, _CLAIMED_CLASS),
-        volume=get_text(pvc, SPEC, _VOLUME_NAME),
+        namespace=get_text(metadata, _NAMESPACE),
+        name=get_text(metadata, NAME),
+        storage_class=get_text(spec, _CLAIMED_CLASS),
+        volume=get_text(spec, _VOLUME_NAME),
     )
 
 

@@ -5,6 +5,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from weakref import WeakSet
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.errors import RefusedError, UsageError, suggest_command
@@ -20,6 +21,8 @@ from orchestrator.etcd.snapshot import (
     hash_file,
     read_snapshot,
 )
+
+_maps: WeakSet[mmap.mmap] = WeakSet()
 
 
 def open_snapshot(
@@ -43,6 +46,13 @@ def open_snapshot(
         raise SnapshotError(error.fault, error.reason, error.remedy, str(path)) from error
     finally:
         hash_thread.join()
+
+
+def open_database(path: Path, *consumers: KeyConsumer) -> ParsedSnapshot:
+    """Read a member's own database. It has no sha256 to verify, so its facts have none. Raises as `open_snapshot`."""
+    buffer = map_file(path)
+    digest = FileDigest(sha256="", body_bytes=len(buffer), hashed=False, intact=False)
+    return read_snapshot(buffer, *consumers, allow_unhashed=True, get_digest=lambda: digest)
 
 
 def index_keys(path: Path, progress: Callable[[int], None], skipped: list[str] | None = None) -> Keyspace:
@@ -86,7 +96,18 @@ def map_file(path: Path) -> memoryview:
         with path.open("rb") as file:
             if path.stat().st_size == 0:  # mmap refuses an empty file
                 return memoryview(b"")
-            return memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
+            mapped = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else "it is not a regular file"
         raise UsageError(f"cannot read the snapshot {path}: {reason}", suggest_listing(path)) from error
+    _maps.add(mapped)
+    return memoryview(mapped)
+
+
+def release_mapped_pages() -> None:
+    """Leave the pages that have been read so far to the page cache. The maps stay valid.
+
+    A plan reads up to three databases, which would otherwise all stay in the process's resident memory.
+    """
+    for mapped in list(_maps):
+        mapped.madvise(mmap.MADV_DONTNEED)

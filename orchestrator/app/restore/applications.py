@@ -1,9 +1,11 @@
 """Read the cluster's current state, to forecast the effects on its applications. This is read-only."""
 
+import asyncio
 from collections.abc import Collection
 from dataclasses import replace
 
 from orchestrator.adapters.objects.kubernetes_schema import verify_whole
+from orchestrator.adapters.stores.snapshot_file import release_mapped_pages
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
 from orchestrator.app.restore.live_state import is_after_restore, open_restore, read_live, read_successors
@@ -135,7 +137,8 @@ async def _add_live_objects(
     else:
         is_from_member = live.has_base_of(scan.outlines)
         if not is_from_member:  # the copy of the snapshot may need the room of the downloaded database
-            live = live.without_file(scan.outlines)
+            live = live.without_file(scan.outlines, release_mapped_pages)
+            await asyncio.sleep(0)  # until now, the event loop refers to the download's result
         evidence = replace(forecast_input.evidence, is_from_member=is_from_member)
         evidence = evidence.current(live) if lag is None else evidence.lagging(live, lag)
         if _needs_keys(scan, live):

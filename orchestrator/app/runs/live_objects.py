@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Iterable
 from pathlib import Path
 
-from orchestrator.adapters.stores.snapshot_file import open_snapshot
+from orchestrator.adapters.stores.snapshot_file import open_database, release_mapped_pages
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.download import database_query, downloaded
 from orchestrator.core.hosts.history import is_older
@@ -83,8 +83,9 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
 
 
 def _read_newer_objects(path: Path, snapshot: SnapshotFacts) -> OutlineStore | None:
-    reader = ContentsReader()
-    database = open_snapshot(path, reader, allow_unhashed=True)
+    reader = ContentsReader(skips_volumes=True)
+    release_mapped_pages()
+    database = open_database(path, reader)
     contents = reader.result()
     data = database.facts.model_copy(update=contents.cluster_facts)
     if data.kube_system_uid != snapshot.kube_system_uid or is_older(data, snapshot):

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.replay.files import write_parts
-from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot
+from orchestrator.adapters.stores.snapshot_file import map_file, open_snapshot, release_mapped_pages
 from orchestrator.adapters.stores.spool import NoRoomError
 from orchestrator.app.runs.live_objects import NoRoomForDatabaseError, read_from_disks
 from orchestrator.app.session.cluster import Cluster
@@ -60,6 +60,7 @@ async def write_copy(
     values = new_values(writes, scan.outlines, live)
     amendment = amend(scan.parsed, values, bump)
     path, sha256 = await _write(session, amendment)
+    release_mapped_pages()
     file = map_file(path)
     parsed = amendment.parse(file[: body_bytes(len(file))])
     plaintexts = {key: value and scan.outlines.decrypt(value, key) for key, value in values.items()}

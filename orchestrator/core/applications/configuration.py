@@ -36,9 +36,9 @@ def rewritten_sources(snapshot: OutlineStore, live: OutlineStore) -> Iterator[Da
     """Yield what was written since the snapshot. The data may be the same."""
     for kind in ("Secret", "ConfigMap"):
         for name in snapshot.names(kind):
-            if live.shares(snapshot, kind, name) or name.endswith(_ROOT_CERTIFICATE):
+            if live.has_same_value(snapshot, kind, name) or name.endswith(_ROOT_CERTIFICATE):
                 continue
-            if live.value(kind, name) not in (b"", snapshot.value(kind, name)):
+            if live.value(kind, name):
                 yield DataSource(kind, name)
 
 
@@ -83,9 +83,7 @@ def _describe_changes(changes: Mapping[Use, set[str] | None]) -> str | None:
 
 def _describe_exchange(snapshot: OutlineStore, live: OutlineStore, workload: Workload) -> str | None:
     """Tools such as Kustomize give changed data a new name, and change the template instead."""
-    if workload.kind not in _TEMPLATE_KINDS or live.shares(snapshot, *workload):
-        return None
-    if live.value(*workload) == snapshot.value(*workload):
+    if workload.kind not in _TEMPLATE_KINDS or live.has_same_value(snapshot, *workload):
         return None
     stored = {source for source, _ in _template_uses(snapshot, workload)}
     current = {source for source, _ in _template_uses(live, workload)}

@@ -79,6 +79,12 @@ def _latest_slot(schedule: str, zone: str, after_s: int, until_s: int) -> int:
         parts = re.findall(r"([0-9.]+)(h|ms|m|s)", schedule)
         interval_s = max(1, int(sum(float(number) * _UNITS_S[unit] for number, unit in parts)))
         return until_s - (until_s - after_s) % interval_s
+    slot_s = _latest_match(schedule, zone, until_s)
+    return after_s if slot_s is None else slot_s
+
+
+@lru_cache(maxsize=4096)  # many CronJobs have the same schedule
+def _latest_match(schedule: str, zone: str, until_s: int) -> int | None:
     minute, hour, day, month, weekday = _NAMED.get(schedule, schedule).replace("?", "*").split()
     # Unlike Debian's cron, Kubernetes takes `*/2` as a restriction of the days. And with a field for the seconds,
     # cronsim makes no exception for a change of the clocks, like Kubernetes.
@@ -87,4 +93,4 @@ def _latest_slot(schedule: str, zone: str, after_s: int, until_s: int) -> int:
     weekday = re.sub(r"(^|,)(\w+)/", r"\1\2-6/", weekday)  # its week has no second Sunday
     end = datetime.fromtimestamp(until_s + 1, ZoneInfo(zone) if zone else UTC)
     slot = next(CronSim(f"0 {minute} {hour} {day} {month} {weekday}", end, reverse=True), None)
-    return int(slot.timestamp()) if slot else after_s
+    return int(slot.timestamp()) if slot else None

@@ -94,7 +94,7 @@ class ForecastInput:
 
     def is_replaced(self, kind: str, name: str) -> bool:
         """Return whether an object of the snapshot was deleted, and recreated under the same name."""
-        if self.live is None or self.live.shares(self.snapshot, kind, name):
+        if self.live is None or self.live.has_same_value(self.snapshot, kind, name):
             return False
         stored = self.snapshot.get(kind, name)
         live_object = self.live.get(kind, name)

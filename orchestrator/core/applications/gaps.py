@@ -65,4 +65,4 @@ def _locked_changes(forecast_input: ForecastInput) -> Iterator[str]:
 
 
 def _written_since(snapshot: OutlineStore, live: OutlineStore, kind: str) -> list[str]:
-    return sorted(name for name in live.names(kind) if live.value(kind, name) != snapshot.value(kind, name))
+    return sorted(name for name in live.names(kind) if not live.has_same_value(snapshot, kind, name))

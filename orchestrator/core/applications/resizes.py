@@ -24,7 +24,7 @@ def resize_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[H
 
 
 def _changes(snapshot: OutlineStore, live: OutlineStore, name: str) -> Iterator[str]:
-    if live.shares(snapshot, "Pod", name) or live.value("Pod", name) == snapshot.value("Pod", name):
+    if live.has_same_value(snapshot, "Pod", name):
         return
     stored_pod = snapshot.get("Pod", name, "PodResources")
     live_pod = live.get("Pod", name, "PodResources")
