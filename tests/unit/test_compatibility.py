@@ -12,7 +12,6 @@ from orchestrator.adapters.runs.journal import FileJournal, read_journal
 from orchestrator.app.restore.saved_plan import read_plan
 from orchestrator.core.backups.catalog import (
     describe_stored_backup,
-    format_metadata,
     newer_faulty_backups,
     newest_good_backup,
     read_backup_metadata,
@@ -88,7 +87,8 @@ def test_only_the_newest_upgrade_notes_count():
 
 
 def test_changelog_begins_with_the_version_that_a_clone_installs():
-    assert this_build.CHANGELOG.read_text().startswith(f"# Changelog\n\n## {__version__}\n")
+    heading = rf"# Changelog\n\n## {re.escape(__version__)}( \(unreleased\))?\n"
+    assert re.match(heading, this_build.CHANGELOG.read_text())
 
 
 def test_later_releases_will_recognise_these_scripts():
@@ -167,11 +167,10 @@ def test_plan_of_format_17_keeps_its_hash_and_all_its_encryption_keys():
     assert shorter.snapshot == plan.snapshot
 
 
-def test_backup_metadata_is_written_as_earlier_releases_read_it():
+def test_backup_metadata_of_format_1_keeps_all_its_encryption_keys():
     stored_with = {"secrets": ["aescbc key1", "identity"]}
     text = with_snapshot_keys("0.12.0", "backup.json", secret_keys=["aescbc key1"], stored_with=stored_with)
-    written = json.loads(format_metadata(read_backup_metadata(text)))
-    assert written == json.loads(text) | {"key_fingerprints": []}
+    assert read_backup_metadata(text).snapshot.stored_with == {"secrets": ("aescbc key1", "identity")}
 
 
 @each_release
@@ -222,7 +221,7 @@ def test_newer_attempt_in_a_journal_is_reported_and_skipped(tmp_path):
     assert (UPGRADE in unreadable["reason"], attempt["format"]) == (True, 1)
 
 
-@pytest.mark.parametrize("metadata", [b"{", b'{"format": 2}', b'{"format": 1}', b""])
+@pytest.mark.parametrize("metadata", [b"{", b'{"format": 3}', b'{"format": 1}', b""])
 def test_newer_backup_is_never_passed_over_silently(metadata):
     text = written_by("a8fcae3c", "backup.json")
     size_bytes = read_backup_metadata(text).file.size_bytes

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from pydantic import field_serializer, field_validator
+from pydantic import field_validator
 
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import printable
@@ -21,7 +21,6 @@ from orchestrator.errors import NextStep, OrchestratorError, RefusedError, Usage
 from orchestrator.etcd.snapshot import SnapshotFacts, migrate_secret_keys
 from orchestrator.formats import FormatError, load_stored, validate_stored
 from orchestrator.frozen import Frozen, canonical_json
-from orchestrator.kubernetes.fields import IDENTITY
 from orchestrator.parse_limit import MAX_PARSE_MEMORY_BYTES, estimate_model_memory
 lazy from orchestrator.core.hosts.host_facts import HostFacts
 lazy from orchestrator.core.hosts.membership import Membership
@@ -30,6 +29,8 @@ SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
+METADATA_FORMAT = 2
+"""Format 2 drops ``secret_keys`` from ``snapshot``. A schedule never recorded them, and still writes format 1."""
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
 
@@ -79,15 +80,10 @@ class _CommonMetadata(Frozen):
     packed: EncodedFile | None = None
 
 
-class RecordedSnapshot(SnapshotFacts):
-    """A snapshot's facts in a metadata file. ``secret_keys`` repeats the encryption keys of Secrets."""
-
-    secret_keys: tuple[str, ...] = ()
-
-
 class BackupMetadata(_CommonMetadata):
     """The metadata of a backup that the `backup` command has taken and verified."""
 
+    format: int = METADATA_FORMAT
     snapshot: SnapshotFacts
 
     @field_validator("snapshot", mode="before")
@@ -95,12 +91,6 @@ class BackupMetadata(_CommonMetadata):
     def _migrate(cls, snapshot: object) -> object:
         migrate_secret_keys(snapshot)
         return snapshot
-
-    @field_serializer("snapshot")
-    def _record(self, snapshot: SnapshotFacts) -> RecordedSnapshot:
-        """Keep the shape of format 1. Earlier releases share the store, and would refuse a backup of a new format."""
-        secret_keys = tuple(key for key in snapshot.stored_with.get("secrets", ()) if key != IDENTITY)
-        return RecordedSnapshot(**dict(snapshot), secret_keys=secret_keys)
 
     @property
     def file(self) -> SnapshotFacts | FileFingerprint:
@@ -185,7 +175,7 @@ def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadat
     """Parse a metadata file, whether the `backup` command or a scheduled backup wrote it. Raises FormatError."""
     if estimate_model_memory(text) > MAX_PARSE_MEMORY_BYTES:
         raise FormatError("too large")
-    document = load_stored(text, newest=1)
+    document = load_stored(text, newest=METADATA_FORMAT)
     snapshot = document.get("snapshot")
     if isinstance(snapshot, dict) and "revision" in snapshot:
         return validate_stored(BackupMetadata, document)

@@ -108,14 +108,6 @@ def test_schedule_of_0_12_0_is_read_and_renewed(scene):
             scene.lab.exec(master.name, ["sh", "-c", REMOVE_SCHEDULE])
 
 
-def test_backup_of_this_build_is_read_by_0_12_0(scene, tmp_path):
-    store = tmp_path / "backups"
-    succeeds(scene, "backup", "--to", store)
-    options = ("-i", scene.inventory, "--snapshot", f"{store}/", "--override", "quorum-healthy")
-    planned = with_release(scene.laptop, RELEASE_0_12_0).run("plan", *options)
-    assert planned.code == 0, planned
-
-
 def test_run_of_a8fcae3c_is_resumed_unless_forged_and_rolled_back(scene):
     run = abandoned_run(scene, "a8fcae3c", "keep.copy acting")
     plan = f"{STATE}/{run}/plan.json"

@@ -107,3 +107,9 @@ def test_metadata_path_is_derived_from_snapshot_path(path: str, expected: str) -
 def test_invalid_metadata_is_rejected(text: bytes) -> None:
     with pytest.raises(FormatError):
         read_backup_metadata(text)
+
+
+def test_metadata_has_format_2_and_no_secret_keys() -> None:
+    written = format_metadata(backup_metadata())
+    assert '"format":2,' in written
+    assert "secret_keys" not in written
