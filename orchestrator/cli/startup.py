@@ -4,7 +4,7 @@ import gc
 import os
 
 _NEW_OBJECTS_PER_COLLECTION = 20_000
-"""Python's default is 700, with which collections take as long as the decoding of a large custom resource itself."""
+"""Python's default is 2,000. Frequent collections can take as long as the decoding of a large custom resource."""
 
 
 def is_completing() -> bool:

@@ -1,4 +1,19 @@
-"""Run the steps of `core.plans.relists`, in batches, while the controllers start."""
+"""Run the steps of `core.plans.relists`, in batches, while the controllers start.
+
+`before` starts three tasks with the api phase. Two events order them:
+
+| time | what happens                             | who is woken, and what it does                                  |
+| ---- | ---------------------------------------- | --------------------------------------------------------------- |
+| 1    | `_poll` finds an API server ready        | `_has_api` wakes `_restarts`, which restarts kubelets, and then |
+|      |                                          | kube-proxies. It also wakes `_on_release`.                      |
+| 2    | `_restarts` reaches the DNS step or ends | `_is_dns_due` wakes `_dns`, which terminates the newer DNS pods |
+|      |                                          | and starts the paused kubelets. That step waits for `_dns`.     |
+| any  | a parked pod is released                 | `_on_release`, which polls, restarts the kubelets that await it |
+| last | the workers phase has checked the API    | `finish` sets `_has_api` too, and waits for all three tasks     |
+
+Invariant: a master's kubelet never stays paused. `_dns` also wakes if `_restarts` fails or is cancelled, and at the
+latest after `PAUSED_KUBELET_S`. If the master is late, or `cancel` ends `_dns`, the master's guard starts kubelet.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence

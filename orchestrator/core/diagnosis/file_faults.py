@@ -121,16 +121,26 @@ class _HostFiles:
 
     @cached_property
     def _flaws(self) -> dict[str, str]:
-        """What is wrong with each file that is unusable, although no check finds it missing."""
+        """What is wrong with each file that is unusable, although no check finds it missing.
+
+        A file's condition counts as follows. A certificate that is unreadable or does not match its key always counts.
+
+        | the file is             | missing | empty, malformed or a directory |
+        | ----------------------- | ------- | ------------------------------- |
+        | one of `_credentials`   | yes     | if it has changed recently      |
+        | else named by a flag    | no      | if it has changed recently      |
+        | neither                 | no      | no                              |
+
+        A flag may name a file in the image, and only the checks know which are on the host. What has been unusable for
+        long does no harm, such as an empty list of tokens.
+        """
         flaws = {}
         for certificate in (*self.facts.member.trust.certificates, *self.facts.needs.certificates):
             if certificate.state == "unread":
                 flaws[certificate.path] = f"{certificate.path} is not a certificate"
         named = flag_files(host_settings(self.facts))
         for path, file in self._files.files.items():
-            # A flag may name a file in the image. The checks know which are on the host.
             is_of_flag = path in named and file.condition is not Condition.MISSING
-            # What has been like that for long does no harm, such as an empty list of tokens.
             is_new = file.condition is Condition.MISSING or self._is_recent(path)
             if file.condition in _FLAWS and is_new and (is_of_flag or path in self._credentials):
                 flaws.setdefault(path, f"{path} {_FLAWS[file.condition]}")

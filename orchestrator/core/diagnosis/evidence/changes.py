@@ -65,7 +65,16 @@ def _is_routine(series: Sequence[Action]) -> bool:
 
 
 def _rank(edit: Edit, age_s: float) -> Rank:
-    """Rank an edit by how much it can break."""
+    """Rank an edit by how much it can break. The first row that fits decides.
+
+    | the edit                                                     | rank              |
+    | ------------------------------------------------------------ | ----------------- |
+    | deletes what the API server consults, such as a webhook      | MINOR_CHANGE      |
+    | has written such an object within `_JUST_NOW_S`              | GATEKEEPER_CHANGE |
+    | is an update without an author                               | MINOR_CHANGE      |
+    | is in a namespace other than kube-system                     | MINOR_CHANGE      |
+    | is any other                                                 | CHANGE            |
+    """
     is_consulted = any(word in edit.key.resource for word in _CONSULTED_RESOURCES)
     if is_consulted and edit.verb.is_deletion:
         return Rank.MINOR_CHANGE

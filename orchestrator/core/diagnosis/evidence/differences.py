@@ -32,20 +32,27 @@ def find_differences(host: str, traces: Traces) -> list[Lead]:
 
 
 def _flawed_files(host: str, traces: Traces) -> Iterator[Lead]:
+    """Report each unusable file as a `DIFFERENCE`, however old the flaw is. There are two exceptions.
+
+    | the file is                      | lead           | because                                          |
+    | -------------------------------- | -------------- | ------------------------------------------------ |
+    | missing, and so is its directory | without advice | the flag that refers to it is the better suspect |
+    | empty, and no flag refers to it  | only if recent | some packages install an empty file              |
+    """
     for path, file in traces.files_of(host).files.items():
         if file.condition not in _FLAWS:
             continue
         lead = traces.difference(host, f"{path} {_FLAWS[file.condition]}", path, _how_to_replace(host, path, traces))
         if file.condition is Condition.MISSING and not file.changed_s:
-            # Its directory is missing too, so the flag that refers to it is the better suspect.
             yield replace(lead, rank=Rank.DIFFERENCE, advice="")
         elif file.condition is not Condition.EMPTY or path in traces.named_files(host):
             yield replace(lead, rank=Rank.DIFFERENCE)
-        elif lead.age_s < RECENT_S:  # some packages install an empty file
+        elif lead.age_s < RECENT_S:
             yield lead
 
 
 def _how_to_replace(host: str, path: str, traces: Traces) -> str:
+    """Advise a copy only of a file that all peers share, and only from a working peer whose file is intact."""
     if path in own_files(traces.settings[host]):
         return "Restore this master's own file, or issue a new one."
     reference = traces.reference_for(host)
@@ -86,7 +93,10 @@ def _mismatched_keys(host: str, traces: Traces) -> Iterator[Lead]:
 
 
 def _other_settings(host: str, traces: Traces) -> Iterator[Lead]:
-    """Describe each setting once, although several comparisons may show it."""
+    """Describe each setting once, although several comparisons may show it.
+
+    The first comparison wins. A peer is a better guide than the host's past only if some host works.
+    """
     comparisons = [_borrowed_flags, compare_with_past, _compare_with_peer]
     if traces.working:
         comparisons = [_borrowed_flags, _compare_with_peer, compare_with_past]

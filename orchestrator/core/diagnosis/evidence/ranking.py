@@ -22,6 +22,12 @@ def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Indic
     """Return the evidence, the most relevant first. ``said`` is what the diagnosis says, which is not repeated.
 
     A known cause, such as an unusable certificate, seldom says which file or flag it is. So it gets a few leads too.
+
+    | the cause is              | shown                                                      |
+    | ------------------------- | ---------------------------------------------------------- |
+    | known, with NOSPACE alarm | only the leads about etcd's quota                          |
+    | known                     | `_beside_cause`                                            |
+    | unknown                   | the best few of all leads, one error message, and the gaps |
     """
     groups = _merge_hosts(sorted(_all_leads(traces), key=lambda lead: (lead.rank, lead.age_s)))
     if has_cause and "NOSPACE" in (traces.state.alarms or ()):

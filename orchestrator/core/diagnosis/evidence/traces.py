@@ -89,6 +89,11 @@ class Traces:
 
     @cached_property
     def suffering(self) -> list[str]:
+        """The hosts to find leads on. Every other host in ``settings`` counts as ``working``, and can be a reference.
+
+        They are the hosts with a failing member or service. Only if there is none do the weaker signs count: a harmful
+        defect, or an unavailable APIService.
+        """
         failing = [service for service in self.state.services if service.works is False]
         # All masters report the same APIService. Beside another fault, none would be left to compare with.
         broken = {service.host for service in failing if service.kind is not ServiceKind.API_SERVICES}

@@ -86,7 +86,14 @@ def earlier_data_query(
     is_brief: bool = False,
     reads_history: bool = True,
 ) -> Script:
-    """``served_uid`` identifies the cluster that the other members serve, and ``usual`` has their settings."""
+    """``served_uid`` identifies the cluster that the other members serve, and ``usual`` has their settings.
+
+    | the member                     | copies are compared with | its history is searched for a mass deletion |
+    | ------------------------------ | ------------------------ | ------------------------------------------- |
+    | runs, with a quorum            | its own kube-system UID  | with ``reads_history``                      |
+    | does not, but the others serve | ``served_uid``           | no                                          |
+    | does not, and nothing serves   | no UID                   | no                                          |
+    """
     live = facts.member.live
     values = {"data": "/var/lib/etcd", "member": "/var/lib/etcd/member", "prefix": facts.api.etcd_prefix}
     if etcd := facts.member.config or usual:

@@ -172,7 +172,10 @@ def _endpoint(answer: str, url: str, rest: str) -> ApiEndpoint:
 
 
 def _mean_sync_s(text: str) -> float:
-    """Compare two samples of `SYNCS SLOW_SYNCS MILLISECONDS`. One short hiccup does not make a disk slow."""
+    """Compare two samples of `SYNCS SLOW_SYNCS MILLISECONDS`. One short hiccup does not make a disk slow.
+
+    So the mean counts only if several syncs were slow, or if it amounts to a stall. Otherwise the result is 0.
+    """
     samples = _rows(text, 3)
     if len(samples) != 2:
         return 0

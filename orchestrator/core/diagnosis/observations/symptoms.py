@@ -107,7 +107,11 @@ class Symptoms:
 
     @property
     def has_new_wal(self) -> bool:
-        """Whether etcd created a new WAL because the old one was missing. It then skips writes as already applied."""
+        """Whether etcd created a new WAL because the old one was missing. It then skips writes as already applied.
+
+        A WAL normally holds every entry that the database has applied. So one that is undamaged, starts at the first
+        entry and still ends before that one is not the database's own. ``may_have_new_wal`` needs no reading.
+        """
         reading = self.reading
         if reading is None or reading.wal_damage:
             return False
