@@ -142,7 +142,7 @@ async def _add_live_objects(
         evidence = replace(forecast_input.evidence, is_from_member=is_from_member)
         evidence = evidence.current(live) if lag is None else evidence.lagging(live, lag)
         if _needs_keys(scan, live):
-            found = await collect_master_keys(cluster, avoids_sudo_log=True)  # they only refine a sentence
+            found = await collect_master_keys(cluster, avoids_sudo_log=True)  # the plan can do without them
             if found.keys:
                 scan.outlines.decrypt = found.decrypt
         live.decrypt = scan.outlines.decrypt
