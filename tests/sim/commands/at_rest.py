@@ -73,3 +73,16 @@ class _EncryptedStore(ObjectStore):
                 put["value"] = b64encode(self._decrypt(b64decode(put["key"]), b64decode(put["value"]))).decode()
         host.disk.write(call["path"], "\n".join(map(json.dumps, transactions)))
         return super().transact(host, call)
+
+
+def print_on_hosts(site, script, text):
+    """Return the list of the hosts that run the script."""
+    hosts = []
+
+    async def run(world, host, call):
+        hosts.append(host.name)
+        call.print_line(text)
+        return 0
+
+    site.patch.setitem(PROBES, script, run)
+    return hosts

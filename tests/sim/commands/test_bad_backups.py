@@ -15,8 +15,8 @@ from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
 from orchestrator.distros.encryption_file import read_encryption_rules
 from orchestrator.errors import NotConfirmedError, RefusedError
 from orchestrator.etcd.history import KeyVersion
+from tests.sim.commands.at_rest import print_on_hosts
 from tests.sim.commands.site import simulate
-from tests.sim.probes import PROBES
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 from tests.support.facts_text import facts_text
 
@@ -26,19 +26,6 @@ ENCRYPTED = (NAMESPACE, (SECRET, encrypt(SECRET, b"k8s\0", OLD_KEY)))
 UNCONFIRMED = {"values": [NAMESPACE], "transaction": UNCONFIRMED_TRANSACTION}
 OWN_MEMBER = [(b"1", b'{"name":"etcd0","peerURLs":["https://etcd0.kublr.local:2380"]}')]
 OTHER_MEMBER = [(b"1", b'{"name":"default","peerURLs":["http://localhost:2380"]}')]
-
-
-def print_on_hosts(site, script, text):
-    """Return the list of the hosts that run the script."""
-    hosts = []
-
-    async def run(world, host, call):
-        hosts.append(host.name)
-        call.print_line(text)
-        return 0
-
-    site.patch.setitem(PROBES, script, run)
-    return hosts
 
 
 def give_keys(site, *rules):

@@ -15,10 +15,9 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.errors import RefusedError
 from orchestrator.kubernetes.store import ObjectStore
-from tests.sim.commands.at_rest import KMS, configure_keys, encrypt_everything
+from tests.sim.commands.at_rest import KMS, configure_keys, encrypt_everything, print_on_hosts
 from tests.sim.commands.shop import begin_work, finish_work
 from tests.sim.commands.site import simulate
-from tests.sim.commands.test_bad_backups import print_on_hosts
 from tests.sim.probes import PROBES
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
 from tests.support.facts_text import facts_text
