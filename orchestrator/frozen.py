@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Mapping
-from typing import Annotated, Any, Literal, Self, get_origin
+from typing import Annotated, Any, Literal, Self, get_origin, override
 
 from pydantic import BaseModel, ConfigDict, GetPydanticSchema, PlainSerializer
 
@@ -27,6 +27,7 @@ class Frozen(BaseModel):
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
     @classmethod
+    @override
     def __pydantic_init_subclass__(cls, **options: Any) -> None:
         super().__pydantic_init_subclass__(**options)
         for field in cls.model_fields.values():
@@ -34,6 +35,7 @@ class Frozen(BaseModel):
             if get_origin(field.annotation) and not field.metadata:
                 field.metadata.append(GetPydanticSchema(lambda source, handler: _failing_fast(handler(source))))
 
+    @override
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Raise TypeError for an unknown field, which pydantic would accept and then leave out of the JSON."""
         if update and (unknown := update.keys() - type(self).model_fields.keys()):

@@ -6,6 +6,7 @@ import re
 import time
 from contextlib import suppress
 from pathlib import Path
+from typing import override
 
 import platformdirs
 
@@ -19,6 +20,7 @@ _logger = logging.getLogger("orchestrator")
 class _RedactingFormatter(logging.Formatter):
     converter = staticmethod(time.gmtime)
 
+    @override
     def format(self, record: logging.LogRecord) -> str:
         return _SECRETS.sub("***", super().format(record))
 

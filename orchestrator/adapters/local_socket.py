@@ -6,6 +6,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
+from typing import override
 
 _LONGEST_PATH_BYTES = 100
 """A socket's path must fit into 104 bytes on macOS, and 108 on Linux."""
@@ -17,6 +18,7 @@ class UnixHttpConnection(http.client.HTTPConnection):
         super().__init__("localhost", timeout=timeout_s)
         self._path = path
 
+    @override
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         self.sock.settimeout(self.timeout)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from importlib import import_module
-from typing import Any, ClassVar
+from typing import Any, ClassVar, override
 
 import typer
 from typer.core import TyperCommand, TyperGroup
@@ -119,11 +119,13 @@ class CommandContext(typer.Context):
 class CommandGroup(TyperGroup):
     """A group that never truncates a command's summary, and never suggests a command that changes a cluster."""
 
+    @override
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
         """Treat a missing command as a request for help, which exits 0, instead of as a usage error."""
         wants_help = self.no_args_is_help and not args and not ctx.resilient_parsing
         return super().parse_args(ctx, ["--help"] if wants_help else args)
 
+    @override
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
         """Find the typed command, or fail with the most similar read-only command as a suggestion."""
         name, path = args[0], ctx.command_path
@@ -138,6 +140,7 @@ class CommandGroup(TyperGroup):
                 _skip_conversion(command.get_params(ctx))
         return found_name, command, rest
 
+    @override
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         with formatter.section("Commands"):
             formatter.write_dl(
@@ -151,10 +154,12 @@ class LazyGroup(CommandGroup):
     This class follows the pattern of "Lazily Loading Subcommands" in Click's documentation.
     """
 
+    @override
     def list_commands(self, ctx: Any) -> list[str]:
         """Return the names of all commands, without importing them."""
         return [*names for names in MODULES.values()]
 
+    @override
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
         """Return the named command, or None if there is no such command."""
         for module, names in MODULES.items():
@@ -165,6 +170,7 @@ class LazyGroup(CommandGroup):
                 self.commands.update(group.commands)
         return super().get_command(ctx, cmd_name)
 
+    @override
     def get_params(self, ctx: Any) -> list[Any]:
         """Return the root options, which are all flags, with False as their default.
 
@@ -176,12 +182,14 @@ class LazyGroup(CommandGroup):
             flag.default = False
         return flags
 
+    @override
     def format_commands(self, ctx: Any, formatter: Any) -> None:
         width = max(map(len, self.list_commands(ctx)))
         for heading, summaries in SUMMARIES.items():
             with formatter.section(heading):
                 formatter.write_dl([(name.ljust(width), summary) for name, summary in summaries.items()])
 
+    @override
     def shell_complete(self, ctx: Any, incomplete: str) -> Any:
         """Complete a command's name from placeholders, to avoid importing the real commands."""
         summaries = {name: summary for group in SUMMARIES.values() for name, summary in group.items()}

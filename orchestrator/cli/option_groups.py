@@ -4,7 +4,7 @@ Typer's `rich_help_panel` works only with rich's help formatter, which is too sl
 """
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, override
 
 from typer.core import TyperCommand
 
@@ -65,6 +65,7 @@ def group_options(command_name: str, options: Sequence[Any]) -> dict[str, list[A
 
 
 class GroupedOptionsCommand(TyperCommand):
+    @override
     def format_options(self, ctx: Any, formatter: Any) -> None:
         parameters: list[Any] = self.get_params(ctx)
         arguments = [parameter for parameter in parameters if parameter.param_type_name == "argument"]

@@ -3,7 +3,7 @@
 import io
 import os
 import sys
-from typing import NoReturn, TextIO
+from typing import NoReturn, TextIO, override
 
 
 class _PipeTolerantFile(io.FileIO):
@@ -13,6 +13,7 @@ class _PipeTolerantFile(io.FileIO):
     so that the flush at exit does not fail again.
     """
 
+    @override
     def write(self, data: object) -> int:
         try:
             return super().write(data)  # type: ignore[arg-type]

@@ -3,6 +3,7 @@
 import hashlib
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from typing import override
 
 from orchestrator.core.model.call import Exec, Script
 lazy from orchestrator.core.model.plan import Phase
@@ -35,6 +36,7 @@ class Scripts(Mapping[str, str]):
         self._names = [name for name in names if not name.startswith(LIBRARY_DIR)]
         self._texts: dict[str, str] = {}
 
+    @override
     def __getitem__(self, name: str) -> str:
         if name not in self._texts:
             if name not in self._names:
@@ -55,9 +57,11 @@ class Scripts(Mapping[str, str]):
             text = _COMMENT_LINE.sub("", text)
         return _INCLUDE.sub(lambda match: self._render(match[1]), text)
 
+    @override
     def __iter__(self) -> Iterator[str]:
         return iter(self._names)
 
+    @override
     def __len__(self) -> int:
         return len(self._names)
 

@@ -6,7 +6,7 @@ Source: Kubernetes documentation, "Creating Highly Available Clusters with kubea
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.hosts.distro import Controllers, move_manifests_script, service_name
 from orchestrator.core.hosts.flags import input_files
@@ -71,7 +71,7 @@ class StaticPodControlPlane:
         if not files:
             return None
         script = move_manifests_script("api/start.sh", host, run, *files)
-        return script.model_copy(update={"values": {**script.values, "kubelet": service_name(host.units.kubelet)}})
+        return replace(script, values={**script.values, "kubelet": service_name(host.units.kubelet)})
 
     def start_controllers(self, host: Host, facts: HostFacts, run: str) -> Script | None:
         """Return the script that moves the controllers' manifests back, or None if the host has none."""

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, override
 
 import yaml
 
@@ -53,6 +53,7 @@ def _describe_fault(error: Exception) -> str:
 class _Dumper(yaml.SafeDumper):
     """Also quotes the texts that only Kubernetes' parser takes for something else, such as `y` and `1e3`."""
 
+    @override
     def represent_data(self, data: Any) -> yaml.Node:
         if isinstance(data, str) and re.fullmatch(r"[yYnN]|[-+]?[0-9.][0-9a-fA-FoOxX_.+-]*", data):
             return self.represent_scalar("tag:yaml.org,2002:str", data, style='"')

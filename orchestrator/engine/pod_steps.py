@@ -11,6 +11,7 @@ queried while the API is down.
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import suppress
+from copy import replace
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -186,7 +187,7 @@ class PodSteps:
     async def _run(self, step: Step, phase: Phase, *, is_optional: bool = False) -> str | None:
         if step.host not in self.remotes:
             return _NOT_REACHABLE
-        work = self.runner.run(step, phase=phase.model_copy(update={"barrier": None}))
+        work = self.runner.run(step, phase=replace(phase, barrier=None))
         try:
             results = await while_reachable(self.remotes[step.host], work)
         except LockedError as error:  # only the masters decide whether another attempt has taken over

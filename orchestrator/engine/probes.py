@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output, ProbeAnswer, ProbeVerdict
@@ -55,7 +56,7 @@ class Prober:
         on_worker, *on_masters = probe.looks
         worker_output = await self.run_query(on_worker)
         if worker_output.exit_code != 0:
-            verdict = evaluate_probe(probe.model_copy(update={"looks": (on_worker,)}), [worker_output])
+            verdict = evaluate_probe(replace(probe, looks=(on_worker,)), [worker_output])
             return replace(verdict, is_final=worker_output.is_final)
         async with self.node_turn:
             await self.clock.sleep(POLL_PER_WORKER_S)
@@ -75,7 +76,7 @@ class Prober:
         revision = 0
         for query in probe.looks:
             assert isinstance(query.call, Script)
-            call = query.call.model_copy(update={"values": {**query.call.values, "hash_at": str(revision)}})
+            call = replace(query.call, values={**query.call.values, "hash_at": str(revision)})
             output = await self.remotes[query.host].query(self.plan.command(call))
             outputs.append(await self._with_hashes(query, output))
             revision = revision or next((entry.revision for entry in read_agreement_output(outputs[-1].text).hashes), 0)

@@ -7,6 +7,7 @@ then. A host whose kubelet cannot reach an API server is left untouched, and cou
 
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass, field
 from itertools import islice
 
@@ -226,7 +227,7 @@ class RollingRestart:
 
     async def _run_step(self, step: Step) -> StepResult:
         # The batch has checked the precondition, and knows what the operator has overridden.
-        (result,) = await self.runner.run(step.model_copy(update={"requires": None}), phase=self.phase)
+        (result,) = await self.runner.run(replace(step, requires=None), phase=self.phase)
         if result.ok:
             self.restarted.add(step.host)
         else:

@@ -69,8 +69,8 @@ class ListedMember(_Response):
     id: HexId
     name: str = ""
     peer_urls: BoundedList[str] = Field(validation_alias="peerURLs")
-    client_urls: BoundedList[str] = Field((), validation_alias="clientURLs")
-    is_learner: bool = Field(False, validation_alias="isLearner")
+    client_urls: BoundedList[str] = Field(default=(), validation_alias="clientURLs")
+    is_learner: bool = Field(default=False, validation_alias="isLearner")
 
 
 class HashKv(_Response):
@@ -82,14 +82,14 @@ class HashKv(_Response):
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"), ge=1)
     compacted_revision: int = Field(validation_alias="compact_revision")
-    hash_kv: int = Field(0, validation_alias="hash", ge=0, lt=1 << 32)
+    hash_kv: int = Field(default=0, validation_alias="hash", ge=0, lt=1 << 32)
 
 
 class ReportedVersions(_Response):
     """The versions of a member and its cluster. ``cluster`` is "not_decided" until the cluster has a leader."""
 
     server: str = Field(validation_alias="etcdserver")
-    cluster: str = Field("", validation_alias="etcdcluster")
+    cluster: str = Field(default="", validation_alias="etcdcluster")
 
 
 class Health(_Response):
@@ -109,10 +109,10 @@ class Status(_Response):
 
     cluster_id: HexId = Field(validation_alias=AliasPath("header", "cluster_id"))
     member_id: HexId = Field(validation_alias=AliasPath("header", "member_id"))
-    revision: int = Field(0, validation_alias=AliasPath("header", "revision"))
+    revision: int = Field(default=0, validation_alias=AliasPath("header", "revision"))
     version: str
-    size_bytes: int = Field(0, validation_alias="dbSize")
-    used_bytes: int = Field(0, validation_alias="dbSizeInUse")
+    size_bytes: int = Field(default=0, validation_alias="dbSize")
+    used_bytes: int = Field(default=0, validation_alias="dbSizeInUse")
     leader: HexId | None = None
     errors: BoundedList[str] = ()
 
@@ -138,7 +138,7 @@ class Range(_Response):
     """The keys of a range. ``count`` is the number of keys in the range; ``kvs`` may hold fewer because of a limit."""
 
     revision: int = Field(validation_alias=AliasPath("header", "revision"))
-    cluster_id: HexId | None = Field(None, validation_alias=AliasPath("header", "cluster_id"))
+    cluster_id: HexId | None = Field(default=None, validation_alias=AliasPath("header", "cluster_id"))
     count: int = 0
     kvs: BoundedList[KeyValue] = ()
 
@@ -147,12 +147,12 @@ class LeaseTime(_Response):
     """The state of an etcd lease. If etcd does not know the lease, ``granted_s`` is 0."""
 
     id: int = Field(validation_alias="ID")
-    remaining_s: int = Field(0, validation_alias="TTL")
-    granted_s: int = Field(0, validation_alias="grantedTTL")
+    remaining_s: int = Field(default=0, validation_alias="TTL")
+    granted_s: int = Field(default=0, validation_alias="grantedTTL")
 
 
 class _Read(_Response):
-    kvs: BoundedList[KeyValue] = Field((), validation_alias=AliasPath("response_range", "kvs"))
+    kvs: BoundedList[KeyValue] = Field(default=(), validation_alias=AliasPath("response_range", "kvs"))
 
 
 class _Reads(_Response):

@@ -11,7 +11,8 @@ it), server/storage/schema/{bucket,meta,membership,alarm}.go (the buckets).
 import hashlib
 import json
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
@@ -190,8 +191,7 @@ def read_snapshot(
         raise result
     if not file.hashed and not allow_unhashed:
         raise SnapshotError(SnapshotFault.UNHASHED, _NO_HASH, _USE_UNHASHED)
-    file_facts = {"size_bytes": len(buffer), "sha256": file.sha256, "hashed": file.hashed}
-    return replace(result, facts=result.facts.model_copy(update=file_facts))
+    return replace(result, facts=replace(result.facts, size_bytes=len(buffer), sha256=file.sha256, hashed=file.hashed))
 
 
 def check_size(buffer: memoryview) -> None:

@@ -9,6 +9,7 @@ there.
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
+from copy import replace
 from datetime import datetime
 
 from orchestrator.etcd.live import MAX_VALUE_HEADER_BYTES, read_value
@@ -153,12 +154,12 @@ class Contents(Frozen):
             if resource == "persistentvolumes" and value:
                 volumes[name] = read_volume(value)
         rows = [counts[place] for place in sorted(counts)]
-        changed = {
-            "objects": tuple(row for row in rows if row.objects),
-            "nodes": tuple(sorted(nodes)),
-            "volumes": tuple(volumes[name] for name in sorted(volumes)),
-        }
-        return self.model_copy(update=changed)
+        return replace(
+            self,
+            objects=tuple(row for row in rows if row.objects),
+            nodes=tuple(sorted(nodes)),
+            volumes=tuple(volumes[name] for name in sorted(volumes)),
+        )
 
 
 class ContentsReader:

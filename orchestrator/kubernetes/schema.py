@@ -15,7 +15,7 @@ import struct
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from orchestrator.etcd import wire
 from orchestrator.kubernetes.fields import (
@@ -216,6 +216,7 @@ class _SharingDecoder(_ObjectDecoder):
         super().__init__(schema)
         self._parts = parts
 
+    @override
     def _nested(self, kind: str, message: memoryview, path: str) -> Json:
         if len(message) > _MAX_SHARED_BYTES:
             return super()._nested(kind, message, path)

@@ -6,7 +6,7 @@ A draft is the intermediate form. It holds the hosts and settings that could be 
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from copy import replace
 from itertools import islice
 from pathlib import Path
 
@@ -55,7 +55,7 @@ def load_ansible(path: Path, text: str, note: Callable[[str], object]) -> Invent
         note(f"ignored in {path}: {warning}")
     # The operator has not chosen the draft's policies, so they must not count as set.
     policies = complete_policies(Policies(), draft.distribution)
-    return load_draft(draft, str(path)).model_copy(update={"policies": policies})
+    return replace(load_draft(draft, str(path)), policies=policies)
 
 
 def offer_groups(path: Path, error: UnknownMastersError, init_options: Sequence[str]) -> UsageError:

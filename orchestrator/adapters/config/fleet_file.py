@@ -7,6 +7,7 @@ settings that those clusters share.
 import contextlib
 import os
 from collections.abc import Iterator
+from copy import replace
 from pathlib import Path
 
 from orchestrator.adapters.config.text_file import expand_path, read_text
@@ -96,5 +97,5 @@ def _backup_policy(group: ClusterGroup, directory: Path) -> BackupPolicy:
     location = parse_location(group.backups) if group.backups else None
     if isinstance(location, LocalLocation):
         path = expand_path(location.path, directory).absolute()
-        return policy.model_copy(update={"backups": str(path)})
+        return replace(policy, backups=str(path))
     return policy

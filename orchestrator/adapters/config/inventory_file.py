@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Callable
+from copy import replace
 from itertools import count
 from pathlib import Path
 
@@ -40,7 +41,7 @@ def load_inventory(path: Path, note: Callable[[str], object] = lambda _: None) -
         inventory = parse_inventory(document, str(path), DISTROS)
     directory = path.resolve().parent
     hosts = tuple(_with_absolute_paths(host, directory) for host in inventory.hosts)
-    return inventory.model_copy(update={"hosts": hosts})
+    return replace(inventory, hosts=hosts)
 
 
 def read_and_detect_format(path: Path) -> tuple[str, MarkedDocument, HostFileKind | None]:
@@ -77,10 +78,9 @@ def _is_empty(text: str) -> bool:
 
 
 def _with_absolute_paths(host: Host, directory: Path) -> Host:
-    return host.model_copy(
-        update={
-            "key": host.key and resolve_path(host.key, directory),
-            "known_hosts": tuple(resolve_path(name, directory) for name in host.known_hosts),
-            "config": host.config if host.config in (None, "none") else resolve_path(host.config, directory),
-        }
+    return replace(
+        host,
+        key=host.key and resolve_path(host.key, directory),
+        known_hosts=tuple(resolve_path(name, directory) for name in host.known_hosts),
+        config=host.config if host.config in (None, "none") else resolve_path(host.config, directory),
     )

@@ -11,7 +11,7 @@ import pickle
 import subprocess
 import sys
 from collections.abc import Callable
-from typing import Any
+from typing import Any, override
 
 import distributed
 from distributed.protocol import pickle as dask_pickle
@@ -175,6 +175,7 @@ def restrict_unpickling() -> None:
 class _BytesUnpickler(pickle.Unpickler):
     """An unpickler that refuses every class except `bytes`. Dask needs that class to wrap its errors."""
 
+    @override
     def find_class(self, module: str, name: str) -> Any:
         if (module, name) == ("builtins", "bytes"):
             return bytes

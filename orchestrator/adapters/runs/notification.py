@@ -6,7 +6,7 @@ import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, override
 
 lazy from apprise import Apprise, AppriseAsset, NotifyFormat, NotifyType
 
@@ -34,6 +34,7 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
     urllib would follow the redirect, which often leads to a login page, with a GET request that lacks the report.
     """
 
+    @override
     def redirect_request(self, *_: object, **__: object) -> None:
         return None
 

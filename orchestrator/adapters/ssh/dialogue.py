@@ -8,6 +8,7 @@ import contextlib
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 from functools import partial
+from typing import override
 
 import asyncssh
 
@@ -82,6 +83,7 @@ class LoginDialogue(HostKeyCheck):
         if self._deadline and (when_s := self._deadline.when()):
             self._allow(when_s + seconds - asyncio.get_running_loop().time())
 
+    @override
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         def on_bytes() -> None:
             if self.stage is LoginStage.ACCEPTED and conn.get_extra_info("server_version"):
@@ -109,14 +111,17 @@ class LoginDialogue(HostKeyCheck):
         error_class = WrongPasswordError if self.state.password else SshError
         raise error_class(Failure.LOGIN, f"{label}: login refused: {refusal}") from error
 
+    @override
     def begin_auth(self, username: str) -> None:
         assert self.connection is not None
         adapt_rsa_signatures(self.connection, self.offered_keys)
 
+    @override
     def public_key_auth_requested(self) -> None:
         """Record that all keys have been offered, and that the host would take another."""
         self.state.are_keys_refused = True
 
+    @override
     async def password_auth_requested(self) -> str | None:
         self.state.on_password_request()
         if not self.state.may_send_password:
@@ -125,6 +130,7 @@ class LoginDialogue(HostKeyCheck):
             return await self._password(LoginMethod.PASSWORD)
         return None
 
+    @override
     def kbdint_auth_requested(self) -> str | None:
         """Return "" to start or repeat keyboard-interactive login, and None to decline it."""
         self.state.on_round_request()
@@ -134,6 +140,7 @@ class LoginDialogue(HostKeyCheck):
         self._allow(self._approval_s)
         return ""
 
+    @override
     async def kbdint_challenge_received(
         self, name: str, instructions: str, lang: str, prompts: Sequence[tuple[str, bool]]
     ) -> list[str] | None:

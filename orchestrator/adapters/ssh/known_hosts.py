@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Sequence
 from functools import lru_cache
 from pathlib import Path
+from typing import override
 
 import asyncssh
 
@@ -102,6 +103,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         """
         return [], [], self.known_hosts.match(host, addr, port)[2]
 
+    @override
     def validate_host_public_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Return whether a known_hosts file or the inventory has the host's key. asyncssh calls this method."""
         if fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[0]):
@@ -110,6 +112,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         self._address = addr
         return fingerprint(key) in self._pins
 
+    @override
     def validate_host_ca_key(self, host: str, addr: str, port: int, key: asyncssh.SSHKey) -> bool:
         """Return whether a known_hosts file has the CA of the host's certificate, which asyncssh then verifies."""
         return fingerprint(key) in map(fingerprint, self.known_hosts.match(host, addr, self._port)[1])
@@ -148,6 +151,7 @@ class HostKeyCheck(asyncssh.SSHClient):
         name = shlex.quote(self._known_hosts_name())
         return " && ".join(f"ssh-keygen -R {name} -f {shlex.quote(str(path))}" for path in self._known_keys_by_file())
 
+    @override
     def connection_made(self, conn: asyncssh.SSHClientConnection) -> None:
         """Keep the connection, to look up the host's algorithms later. asyncssh calls this method."""
         self.connection = conn

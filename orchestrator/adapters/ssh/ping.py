@@ -3,11 +3,13 @@
 import asyncio
 import contextlib
 from collections.abc import Callable
+from typing import override
 
 import asyncssh
 
 
 class _EmptySession(asyncssh.SSHClientSession[bytes]):
+    @override
     def connection_made(self, chan: asyncssh.SSHClientChannel[bytes]) -> None:
         chan.close()
         raise InterruptedError  # asyncssh would go on to request a shell

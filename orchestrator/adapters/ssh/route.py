@@ -9,6 +9,7 @@ every host and choose the known_hosts files itself. The whole route, including b
 import os
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import override
 
 from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.ssh.config import HostSettings
@@ -79,6 +80,7 @@ class Endpoint:
         """The host's name for an error, with whatever the name does not say about where it was looked for."""
         return with_alias(self.name, f"port {self.port}" if self.address == self.name else str(self))
 
+    @override
     def __str__(self) -> str:
         return f"[{self.address}]:{self.port}" if ":" in self.address else f"{self.address}:{self.port}"
 

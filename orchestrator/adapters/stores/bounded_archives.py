@@ -7,7 +7,7 @@ import tarfile
 import zipfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import IO, Self, cast
+from typing import IO, Self, cast, override
 
 from orchestrator.reasons import InvalidValueError
 
@@ -52,6 +52,7 @@ class _StrictEntry(tarfile.TarInfo):
     """tarfile takes an invalid header, such as one with a negative size, for the end, and would hide the rest."""
 
     @classmethod
+    @override
     def fromtarfile(cls, archive: tarfile.TarFile) -> Self:
         try:
             return super().fromtarfile(archive)

@@ -5,6 +5,7 @@ import re
 from dataclasses import dataclass, field, replace
 from itertools import count
 from pathlib import Path
+from typing import override
 
 from orchestrator.adapters.stores import age
 from orchestrator.core.text import printable, shell_line
@@ -85,6 +86,7 @@ class SkippedMember:
     content_type: ContentType
     layers: tuple[Layer, ...] = ()
 
+    @override
     def __str__(self) -> str:
         names = [printable(layer.member) for layer in reversed(self.layers) if layer.member]
         return f"{' in '.join(names) or 'its content'} {self.content_type.description}"

@@ -2,7 +2,8 @@
 
 import asyncio
 import secrets
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.atomic_file import atomic_file
@@ -51,7 +52,7 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
     state = await observe_backups(cluster)
     rebuild = evaluate_rebuild(state.schedules, state.unread)
     if rebuild.is_possible:
-        rebuild = rebuild.model_copy(update={"same_addresses_only": _find_move_obstacle(cluster, state)})
+        rebuild = replace(rebuild, same_addresses_only=_find_move_obstacle(cluster, state))
     if not rebuild.secrets:  # a host with only an API server then has no part in the schedule
         masters = {host.name for host in cluster.inventory.masters}
         state = replace(state, unread={host: reason for host, reason in state.unread.items() if host in masters})

@@ -6,7 +6,8 @@ until it is stored.
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.codec import CodecOptions, compress_and_encrypt
@@ -158,9 +159,7 @@ async def back_up(cluster: Cluster, store: BackupStore, spool: Spool, run: str, 
             refuse_after_encrypted(request.destination, earlier, metadata, request.encryption_advice)
         if request.packing != CodecOptions():
             cluster.reporter.note("compressing or encrypting the snapshot")
-            metadata = metadata.model_copy(
-                update={"packed": compress_and_encrypt(spool.part_path(best.part), request.packing)}
-            )
+            metadata = replace(metadata, packed=compress_and_encrypt(spool.part_path(best.part), request.packing))
         path, metadata = await _store_snapshot(cluster, store, spool.part_path(best.part), metadata, request.turn)
     finally:
         for part in parts.values():
@@ -219,7 +218,7 @@ async def _store_snapshot(
     began_s = int(parse_timestamp(metadata.taken_at_utc) or 0)
     index, count = turn
     for delay_s in range((index - began_s) % count, MAX_CLOCK_AHEAD_S + count, count):
-        dated = metadata.model_copy(update={"taken_at_utc": format_utc(began_s + delay_s)})
+        dated = replace(metadata, taken_at_utc=format_utc(began_s + delay_s))
         name = make_backup_name(dated.cluster, dated.taken_at_utc)
         with suppress(NameTakenError):
             return await store.store(name, part, dated, show_progress), dated

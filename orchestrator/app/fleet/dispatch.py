@@ -5,6 +5,7 @@ import os
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
+from copy import replace
 from dataclasses import dataclass, field
 from functools import partial
 from importlib import import_module
@@ -79,12 +80,9 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
         jobs = request.jobs or default_job_count(request.action)
         for task in tasks:
             preload(task)
-    choices = {"require_healthy": request.require_healthy, "plaintext": request.plaintext}
-    tasks = tuple(task.model_copy(update=choices) for task in tasks)
+    tasks = tuple(replace(task, require_healthy=request.require_healthy, plaintext=request.plaintext) for task in tasks)
     results = await run_tasks(tasks, executor, jobs, request.limit_s, session.reporter)
-    results = [
-        result.model_copy(update={"what": name_commands(result.what, request.command_by_option)}) for result in results
-    ]
+    results = [replace(result, what=name_commands(result.what, request.command_by_option)) for result in results]
     clusters = sort_worst_last(results)
     junit_error = _write_junit(request.junit, junit_xml(request.action, clusters)) if request.junit else None
     return FleetResult(request.action, clusters, junit_error or fleet_error(results))
@@ -124,9 +122,7 @@ def build_tasks(
         ClusterTask(
             action=action,
             inventory=task_path(cluster.inventory),
-            policy=cluster.policy.model_copy(
-                update={"backups": cluster.policy.backups and task_path(cluster.policy.backups)}
-            ),
+            policy=replace(cluster.policy, backups=cluster.policy.backups and task_path(cluster.policy.backups)),
             zone=cluster.zone,
             namesakes={task_path(path): zone for path, zone in cluster.namesakes.items()},
             etcd=task_path(str(etcd.absolute())) if etcd else "",
@@ -190,7 +186,7 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
         require_utf8_name(task.inventory)
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
         # A command that another machine has supplied is not trusted, so it is never suggested to the operator.
-        return result if executor.is_local else result.model_copy(update={"next": ""})
+        return result if executor.is_local else replace(result, next="")
     except UsageError as refusal:
         error = refusal
     except ValueError:

@@ -2,6 +2,7 @@
 
 import hashlib
 from dataclasses import replace
+from typing import override
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.app.runs.extension import RunExtension
@@ -22,11 +23,13 @@ class NewMasterRun(RunExtension):
         assert self.plan.newcomer is not None
         return self.plan.newcomer
 
+    @override
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         if push.source_host:
             return None
         return await _open_carried_settings(self.cluster, self.plan, self.new_master, push)
 
+    @override
     async def verify(self, completed: CompletedRun) -> CompletedRun:
         return await _with_settings_verification(self.cluster, self.new_master, completed)
 

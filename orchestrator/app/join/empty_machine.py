@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping
+from copy import replace
 
 from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.join.webhook_reach import confirm_pass
@@ -93,7 +94,7 @@ async def plan_replacement(
         overrides=tuple(sorted(overrides)),
         findings=findings,
         lost=describe_removals(new),
-        newcomer=new_master.model_copy(update={"accepted": remaining_differences(new, expected)}),
+        newcomer=replace(new_master, accepted=remaining_differences(new, expected)),
     )
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from copy import replace
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.call import Script
@@ -26,5 +27,5 @@ async def confirm_pass(
     lacking = [host for host, facts in answers.items() if not facts.get("kubectl", "").strip()]
     if lacking:
         remedy = "the run needs kubectl to bypass them, but it was not found there: install it, and plan again"
-        return None, (on_hosts(passing.announce().model_copy(update={"remedy": remedy}), lacking),)
+        return None, (on_hosts(replace(passing.announce(), remedy=remedy), lacking),)
     return passing, (passing.announce(),)

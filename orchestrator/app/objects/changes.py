@@ -1,6 +1,7 @@
 """What was done to a cluster: the `changes` command."""
 
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 
 from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.app.objects.change_log import ChangeLog, LogRequest
@@ -79,7 +80,7 @@ async def find_changes(request: ChangesRequest, session: Session) -> ChangesResu
         changes = list_changes(writes.log.writes() if is_needed else (), writes.prefix, wanted, keys.known.try_decrypt)
         document = changes_document(changes, writes.log, writes.sources, log.notes, render, writes.beginning)
         actions = tuple(style.entry(action, edits) for action, edits in listed)
-    document = document.model_copy(update={"actions": actions, "unattributed": found.unattributed})
+    document = replace(document, actions=actions, unattributed=found.unattributed)
     return ChangesResult(document, request.lists_writes, session.has_inventory, is_brief and not wanted.name)
 
 

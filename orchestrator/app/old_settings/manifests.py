@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import assert_never, override
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
@@ -92,6 +93,8 @@ class PlannedManifests:
                 return archived_manifests(await open_archive(change.source, self._identity, cluster), host)
             case Origin.MIRROR_POD:
                 return await self._derive(cluster, host)
+            case _:
+                assert_never(change.origin)
 
     async def _derive(self, cluster: Cluster, host: Host) -> Iterable[Candidate]:
         if self._settings is None:
@@ -120,6 +123,7 @@ class PlannedManifests:
 class OldSettingsRun(RunExtension):
     _manifests: PlannedManifests | None = None
 
+    @override
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         change = self.plan.pushed_manifest(push)
         if change is None:

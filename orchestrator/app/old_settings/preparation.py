@@ -7,8 +7,10 @@ the encryption keys, evaluates what the run will start, and not what it will sto
 import asyncio
 import posixpath
 from collections.abc import Iterator, Mapping
+from copy import replace
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import override
 
 from orchestrator.app.old_settings.manifests import (
     OldSettingsRun,
@@ -56,6 +58,7 @@ class OldSettingsRequest(PlanRequest):
                 "--runbook does not work with --with-settings: a runbook omits manifests, which may contain secrets"
             )
 
+    @override
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:
         return PreparedOldSettings(self, source, await scan_snapshot(cluster, source.path, self.overrides))
 
@@ -63,6 +66,7 @@ class OldSettingsRequest(PlanRequest):
 class PreparedOldSettings(PreparedRestore):
     extension = OldSettingsRun
 
+    @override
     async def check(self, method: RestoreMethod, cluster: Cluster) -> tuple[PreflightResult, PlannedSettings]:
         snapshot = self.scan.settings
         old = await find_old_settings(cluster, snapshot, self.source, self.request.snapshot.identity)
@@ -97,9 +101,7 @@ class OldSettings:
     ) -> PlannedSettings:
         settings = compare_with_snapshot(snapshot, cluster.inventory, self.current, cluster.distro)
         servers = kubernetes_versions(restored[host.name] for host in cluster.inventory.hosts_to_stop)
-        return settings.model_copy(
-            update={"are_restored": True, "manifests": self.changes, "serving_versions": servers}
-        )
+        return replace(settings, are_restored=True, manifests=self.changes, serving_versions=servers)
 
 
 async def find_old_settings(

@@ -3,6 +3,7 @@
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.stores.archive import write_host_archive
@@ -21,6 +22,7 @@ class BundleRun(RunExtension):
 
     _bundles: dict[str, bytes] = field(default_factory=dict, repr=False)
 
+    @override
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         async with self.lock:
             if not self._bundles:

@@ -1,7 +1,8 @@
 """The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.app.diagnosis.gather import diagnose_control_plane
@@ -191,7 +192,7 @@ async def _with_plan(
     inventory = cluster.inventory
     to_stop = {host: change.units for host, change in changes.items()}
     refusal = refuse_running(to_stop, damaged.facts_by_host, inventory)
-    plan = _assemble(archive, changes, damaged).model_copy(update={"findings": findings})
+    plan = replace(_assemble(archive, changes, damaged), findings=findings)
     # `--without` would tell `check` that those masters are lost for good.
     after = suggest_start(startable, damaged.facts_by_host, inventory, suggest_command("check", without=None))
     return replace(shown, findings=findings, plan=plan, refusal=refusal, next_step=after)
@@ -239,6 +240,6 @@ def _assemble(archive: Archive, changes: Mapping[str, HostFileSet], damaged: Dam
     run = new_run_id(cluster.clock)
     upload_bytes = sum(change.archive.size_bytes for change in changes.values())
     phases = PutBackPlanner(cluster.inventory, changes, run, laptop_name()).phases()
-    estimate = no_outage_estimate(10).model_copy(update={"upload_bytes": upload_bytes})
+    estimate = replace(no_outage_estimate(10), upload_bytes=upload_bytes)
     plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, damaged.facts_by_host, phases, estimate)
-    return plan.model_copy(update={"snapshot_path": archive.address, "inventory_path": cluster.inventory_path})
+    return replace(plan, snapshot_path=archive.address, inventory_path=cluster.inventory_path)

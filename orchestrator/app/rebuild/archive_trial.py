@@ -2,7 +2,7 @@
 
 import posixpath
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from copy import replace
 from functools import partial
 from pathlib import Path
 
@@ -86,7 +86,7 @@ def _complete(inventory: Inventory, archive: Archive) -> Inventory:
         Host.model_construct(name=name, role=Role.MASTER, address=name, node=name, units=units)
         for name in archive.files
     )
-    return inventory.model_copy(update={"distribution": distribution, "hosts": hosts})
+    return replace(inventory, distribution=distribution, hosts=hosts)
 
 
 async def _check(source: ReadableSnapshot, archive: Archive, cluster: Cluster) -> RebuildTrial:
@@ -150,8 +150,8 @@ def _check_files(
 def _check_against_snapshot(
     cluster: Cluster, facts_by_host: dict[str, HostFacts], scan: SnapshotScan, metadata: bytes
 ) -> Iterator[Finding]:
-    inventory = cluster.inventory.model_copy(
-        update={"hosts": tuple(host for host in cluster.inventory.hosts if host.name in facts_by_host)}
+    inventory = replace(
+        cluster.inventory, hosts=tuple(host for host in cluster.inventory.hosts if host.name in facts_by_host)
     )
     settings = replace(scan.settings, backup_versions=recorded_kubernetes_versions(metadata, scan.facts))
     return check_archived_cluster(inventory, cluster.distro, facts_by_host, scan.facts, settings, metadata)

@@ -4,7 +4,7 @@ import asyncio
 import json
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import replace
+from copy import replace
 from functools import partial
 from itertools import chain
 
@@ -83,7 +83,7 @@ async def plan_move(
         return ControlPlaneFiles(archive.files, findings=findings)
     read = partial(read_certificate, now_s=cluster.clock.time())
     successors = tuple(choose_serving_pair(each, archive.files[each.model], read) for each in move.successors)
-    move = move.model_copy(update={"successors": successors})
+    move = replace(move, successors=successors)
     files, issued = adapt_files(archive.files, move)
     findings += tuple(check_successors(lost, move, machines, scan.nodes))
     stranded = sorted(find_stranded_volumes(move.gone_nodes, objects))
@@ -95,9 +95,9 @@ async def plan_move(
             subjects = issued_subjects(machine.kubeadm.kubeadm_version)
             for finding in check_bindings(machine.host.name, subjects, scan.settings.grants):
                 remedy = f"install the kubeadm patch that the old masters had, or {finding.remedy}"
-                findings += (finding.model_copy(update={"remedy": remedy}),)
+                findings += (replace(finding, remedy=remedy),)
     planner = MovePlanner(lost, move)
-    move = move.model_copy(update={"summary": tuple(planner.describe())})
+    move = replace(move, summary=tuple(planner.describe()))
     return ControlPlaneFiles(files, issued, planner.steps, findings, move)
 
 

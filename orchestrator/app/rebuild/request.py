@@ -2,6 +2,7 @@
 
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
+from typing import override
 
 from orchestrator.app.rebuild.preparation import HostsToRebuild, prepare_rebuild
 from orchestrator.app.rebuild.run import RebuildRun
@@ -29,6 +30,7 @@ class RebuildRequest(PlanRequest):
         if Purpose.RUNBOOK in self.purpose:
             raise UsageError("--runbook does not work with --with-secrets: run `put-back` first, and plan without it")
 
+    @override
     async def prepare(self, source: ReadableSnapshot, cluster: Cluster) -> PreparedRestore:
         scan, hosts = await prepare_rebuild(cluster, source, self.snapshot.identity, self.overrides)
         return PreparedRebuild(self, source, scan, hosts)
@@ -42,24 +44,30 @@ class PreparedRebuild(PreparedRestore):
     needs_diagnosis = False
 
     @property
+    @override
     def move(self) -> Move | None:
         return self.hosts.outfit.move
 
+    @override
     def default_strategy(self, cluster: Cluster) -> str:
         # If an agent's restore failed on empty disks, an empty cluster would start together with its API servers.
         return "manual"
 
+    @override
     def assuming(self, cluster: Cluster) -> AbstractContextManager[None]:
         return cluster.assuming_files(self.hosts.assumed)
 
+    @override
     async def check(self, method: RestoreMethod, cluster: Cluster) -> tuple[PreflightResult, PlannedSettings]:
         preflight = await self._run_preflight(after_move(self.scan.facts, self.move), method, cluster)
         own = self.hosts.check(cluster, preflight.observation.facts_by_host)
         return preflight.with_findings(own, self.request.overrides), self._compare_settings(preflight, cluster)
 
+    @override
     def plan(self, planner: RestorePlanner) -> tuple[tuple[Phase, ...], Rebuild | None]:
         return self.hosts.plan(planner)
 
+    @override
     async def refusal(self, blocked: BlockedRestore, cluster: Cluster) -> RefusedError:
         step = self._suggest_next(blocked, cluster)
         if step and step.command == "check":  # it would only repeat these blockers

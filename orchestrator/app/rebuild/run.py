@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
+from typing import override
 
 from orchestrator.app.put_back.bundles import BundleRun, unchanged_files
 from orchestrator.app.rebuild.derived_archive import open_planned_archive
@@ -25,21 +26,26 @@ _NO_LOG = "it has logged nothing; see journalctl -u kubelet"
 
 
 class RebuildRun(BundleRun):
+    @override
     async def open_push(self, push: Push, session: Session) -> PushSource | None:
         if any(push.sha256 == host.sha256 for host in self.plan.rebuilt_hosts.values()):
             return await super().open_push(push, session)
         return None
 
+    @override
     async def archive(self) -> Archive:
         return await open_planned_archive(self.cluster, self.plan, self.identity, self.snapshot)
 
+    @override
     def files(self, archive: Archive) -> Mapping[str, tuple[HostFile, ...]]:
         return planned_outfit(self.plan, archive).files
 
+    @override
     async def explain_halt(self) -> list[str]:
         # A step that times out waiting for a Node cannot tell that the API servers' load balancer is down.
         return group_reasons(await self._find_stopped_pods(0))
 
+    @override
     async def verify(self, completed: CompletedRun) -> CompletedRun:
         faults = await self._find_stopped_pods(timeouts.STATIC_PODS_WAIT_S)
         if not faults:

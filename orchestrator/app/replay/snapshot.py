@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from copy import replace
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -255,8 +256,7 @@ def _inherit_metadata(source: ReadableSnapshot, base: ParsedSnapshot, facts: Sna
     with suppress(FormatError):
         metadata = read_backup_metadata(source.metadata)
         if metadata.snapshot.sha256 == base.facts.sha256:
-            changed = {"snapshot": facts, "kubernetes_versions": ()}  # the replay may have passed an upgrade
-            return metadata.model_copy(update=changed).model_dump_json().encode()
+            return replace(metadata, snapshot=facts, kubernetes_versions=()).model_dump_json().encode()
     return source.metadata
 
 

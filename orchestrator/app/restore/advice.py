@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Coroutine
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from typing import Self
 
 from orchestrator.app.replay.hint import describe_at_end, list_own_wals
@@ -46,7 +47,7 @@ async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> 
         lost.insert(1, further_loss)  # below the main loss, which it quantifies
     if checked.source.salvage_losses and outage.unused_copies:  # a salvage measures its loss within one history
         lost.insert(0, f"any write that only {join_names(outage.unused_copies)} has")
-    return plan.model_copy(update={"findings": findings, "wal_hint": wals.wal_hint, "lost": tuple(lost)})
+    return replace(plan, findings=findings, wal_hint=wals.wal_hint, lost=tuple(lost))
 
 
 class AdviceMeanwhile:

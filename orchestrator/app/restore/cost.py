@@ -4,6 +4,7 @@ This changes nothing on the hosts.
 """
 
 from collections.abc import Collection, Iterable, Mapping
+from copy import replace
 from dataclasses import dataclass, field
 
 from orchestrator.app.session.cluster import Cluster
@@ -80,16 +81,16 @@ async def compute_cost(
     )
     if member and is_only_behind(member, scan.facts) and was_placed_later(member, scan.facts):
         reason = f"{member.host} has no quorum, and may have been restored from an older snapshot"
-        return DetailedCost(cost.model_copy(update={"reason": reason}))
+        return DetailedCost(replace(cost, reason=reason))
     # Without a quorum, a member may not have applied its last entries. It would look like another cluster.
     if replay and not has_quorum and live_revision <= replay.revision:
         lost_s = None if replay.revision == replay.end_revision and not replay.end_note else cost.lost_s
-        return DetailedCost(cost.model_copy(update={"reason": "no member has later data", "lost_s": lost_s}))
+        return DetailedCost(replace(cost, reason="no member has later data", lost_s=lost_s))
     if member and is_only_behind(member, scan.facts):
         reason = f"{member.host} has no quorum, and has nothing newer than the snapshot"
-        return DetailedCost(cost.model_copy(update={"reason": reason, "lost_s": None}))
+        return DetailedCost(replace(cost, reason=reason, lost_s=None))
     if member is None:
-        return DetailedCost(cost.model_copy(update={"reason": explain_no_comparison(facts_by_host)}))
+        return DetailedCost(replace(cost, reason=explain_no_comparison(facts_by_host)))
     outlined = KeyWatch(KINDS)
     writable = KeyWatch(writable_resources(job_roles(scan.outlines), scan.outlines) - KINDS.keys())
     watches = (outlined, writable)
@@ -98,18 +99,23 @@ async def compute_cost(
         revision, key_count = await read_live_keys(cluster, member, "comparing the snapshot with", comparison.add)
     except ResponseError as error:
         reason = f"cannot read the live keys of {member.host}: {error}"
-        return DetailedCost(cost.model_copy(update={"reason": reason}))
+        return DetailedCost(replace(cost, reason=reason))
     one_history, rows = comparison.result(revision)
-    comparison_fields = {
-        "compared_with": member.host,
-        "live_revision": revision,
-        "live_keys": key_count,
-        "one_history": one_history,
-        "resources": merge_namespaces(rows),
-        "counts": count_objects(contents, rows),
-        "returning_volumes": deleted_volumes(rows, contents),
-    }
-    return DetailedCost(cost.model_copy(update=comparison_fields), rows, outlined.changes, writable.changes or {})
+    return DetailedCost(
+        replace(
+            cost,
+            compared_with=member.host,
+            live_revision=revision,
+            live_keys=key_count,
+            one_history=one_history,
+            resources=merge_namespaces(rows),
+            counts=count_objects(contents, rows),
+            returning_volumes=deleted_volumes(rows, contents),
+        ),
+        rows,
+        outlined.changes,
+        writable.changes or {},
+    )
 
 
 def kept_keys(writes: Iterable[ProtectiveWrite], placement: Placement | None, store: OutlineStore) -> set[bytes]:
@@ -132,7 +138,7 @@ def without_kept(costing: DetailedCost, kept: Collection[bytes], *, every_name: 
     if len(lost) == len(changes):
         return costing
     rows = recount(costing.rows, lost, cost.prefix, all_names=every_name)
-    cost = cost.model_copy(update={"resources": merge_namespaces(rows), "kept": len(changes) - len(lost)})
+    cost = replace(cost, resources=merge_namespaces(rows), kept=len(changes) - len(lost))
     return DetailedCost(cost, rows)
 
 
@@ -144,4 +150,4 @@ def count_copy(cost: Cost, copy: Contents) -> Cost:
         ResourceCount(resource=name, snapshot=stored.get(name, 0), live=live.get(name))
         for name in sorted({*live, *stored})
     ]
-    return cost.model_copy(update={"counts": tuple(counts)})
+    return replace(cost, counts=tuple(counts))

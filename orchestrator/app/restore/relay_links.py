@@ -10,6 +10,7 @@ from orchestrator.core.hosts.network import ssh_endpoints
 from orchestrator.core.hosts.pods import HostWorkloads, host_volume_words
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.transfer.relay import Relay, keyscan_type, parse_transfer_facts, plan_relay
 from orchestrator.kubernetes.volumes import Volume
 
@@ -34,7 +35,7 @@ async def discover_links_and_pods(
     texts = {}
 
     async def query(host: str, peers: tuple[str, ...]) -> str:
-        values = {"host_volumes": host_volume_words(volumes), "peers": peers}
+        values: ScriptValues = {"host_volumes": host_volume_words(volumes), "peers": peers}
         output = await cluster.query(host, Script(file="observe/pods_and_transfer.sh", values=values))
         texts[host] = output.text
         facts = parse_facts(output.text)

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from copy import replace
 from functools import partial
 from urllib.parse import quote
 
@@ -109,15 +109,15 @@ async def _await_applications(cluster: Cluster, run: CompletedRun, disks: RunDis
 
 
 def _with_later_writes(health: ApplicationHealth, disks: RunDisks) -> ApplicationHealth:
-    changes = {
-        "unchecked": (*health.unchecked, *disks.unchecked),
-        "disks": tuple(disks.open),
-        "later_writes": (*disks.written, *later_write_lines(disks.work.writes)),
-        "later_protections": disks.work.writes,
-        "unprotected": disks.work.gaps,
-        "lacking_keys": tuple(dict.fromkeys(disks.lacking_keys)),
-    }
-    return health.model_copy(update=changes)
+    return replace(
+        health,
+        unchecked=(*health.unchecked, *disks.unchecked),
+        disks=tuple(disks.open),
+        later_writes=(*disks.written, *later_write_lines(disks.work.writes)),
+        later_protections=disks.work.writes,
+        unprotected=disks.work.gaps,
+        lacking_keys=tuple(dict.fromkeys(disks.lacking_keys)),
+    )
 
 
 class _Wait:

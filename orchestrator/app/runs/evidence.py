@@ -5,7 +5,7 @@ Collecting it changes nothing on the hosts.
 """
 
 from collections.abc import Mapping
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.live_keys import read_live_keys
@@ -37,14 +37,14 @@ async def collect_evidence(cluster: Cluster, plan: Plan, verified_hash: Verified
     try:
         facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError as error:
-        return evidence.model_copy(update={"missing": (error.message,)})
+        return replace(evidence, missing=(error.message,))
     # Query one member at a time: the cluster is serving again, and computing a hash blocks a member's writes.
     members = [
         await _query_member(cluster, plan, facts_by_host[planned.host], planned, verified_hash)
         for planned in plan.facts
         if planned.host in facts_by_host
     ]
-    evidence = evidence.model_copy(update={"members": tuple(members)})
+    evidence = replace(evidence, members=tuple(members))
     return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
 
 
@@ -62,9 +62,9 @@ async def count_objects(cluster: Cluster, plan: Plan) -> Evidence | None:
     try:
         facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError as error:
-        return evidence.model_copy(update={"missing": (error.message,)})
+        return replace(evidence, missing=(error.message,))
     counted = await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
-    return counted.model_copy(update={"stale": ()})
+    return replace(counted, stale=())
 
 
 async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> Evidence:
@@ -98,12 +98,12 @@ async def _with_object_counts(
     """Return the evidence with the object counts, and with the objects that have not been renewed since the restore."""
     member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
-        return evidence.model_copy(update={"missing": ("no member responds to clients: objects not counted",)})
+        return replace(evidence, missing=("no member responds to clients: objects not counted",))
     key_statistics = KeyStatistics(cost.prefix, evidence.revision)
     try:
         await read_live_keys(cluster, member, "counting", key_statistics.add)
     except ResponseError as error:
-        return evidence.model_copy(update={"missing": (f"cannot read the keys of {member.host}: {error}",)})
+        return replace(evidence, missing=(f"cannot read the keys of {member.host}: {error}",))
     reached = {host.node for host in cluster.inventory.hosts if host.name in cluster.remotes}
     stale = key_statistics.stale_objects(member, reached)
-    return evidence.model_copy(update={"resources": key_statistics.resource_counts(cost.counts), "stale": stale})
+    return replace(evidence, resources=key_statistics.resource_counts(cost.counts), stale=stale)

@@ -9,7 +9,8 @@ import contextlib
 import logging
 import sys
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from orchestrator.adapters.clock import SystemClock
@@ -240,7 +241,7 @@ async def _run_attempt(
         if coordinator.may_have_restarted_workers and not was_up:
             await _recount_outage(cluster, coordinator, journal)
         if workers.replanned:  # it has the Node names that the workers have reported
-            plan = plan.model_copy(update={"inventory": workers.replanned.inventory}).with_stored_bytes(plan.text)
+            plan = replace(plan, inventory=workers.replanned.inventory).with_stored_bytes(plan.text)
         completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
         if not coordinator.result.are_restarts_withheld:
             departed = {host.node for host in plan.inventory.hosts_with_role(Role.DEPARTED)} & disks.absent_nodes
@@ -362,10 +363,10 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Se
         await cluster.connect_workers()
     # The result lists the failed workers and late masters. Skip their Nodes, so that only other problems are reported.
     unready = {host.name for host in plan.inventory.workers}.intersection(completed.result.failed_workers)
-    verified_plan = plan.model_copy(update={"inventory": plan.inventory.leave_out(unready | cluster.late)})
+    verified_plan = replace(plan, inventory=plan.inventory.leave_out(unready | cluster.late))
     if plan.placement and departed:
-        placement = plan.placement.model_copy(update={"left_nodes": (*plan.placement.left_nodes, *departed)})
-        verified_plan = verified_plan.model_copy(update={"placement": placement})
+        placement = replace(plan.placement, left_nodes=(*plan.placement.left_nodes, *departed))
+        verified_plan = replace(verified_plan, placement=placement)
     responses = await query_api_servers(cluster, verified_plan, verified_hash, SERVED_WAIT_S, completed.served)
     # Count etcd's objects after querying the API servers, so that the count includes objects written in the meantime.
     evidence, (old_pods, unresponsive) = await asyncio.gather(
@@ -376,7 +377,7 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Se
         served, evidence = await evaluate_with_recounts(cluster, verified_plan, responses, verified_hash, evidence)
     if served and unresponsive:
         reason = f"pods with old watches on {join_names(unresponsive)}: no response"
-        served = served.model_copy(update={"unchecked": (*served.unchecked, reason)})
+        served = replace(served, unchecked=(*served.unchecked, reason))
     completed.result.old_pods = old_pods
     error = completed.error or api_error(served) or old_pods_error(old_pods)
     return replace(completed, evidence=evidence, served=served, error=error)

@@ -4,7 +4,7 @@ import asyncio
 from asyncio import CancelledError, gather
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.diagnosis.gather import diagnose_control_plane
@@ -181,7 +181,7 @@ async def find_parked_pods(
     """
     if not planned_pods(plan):
         return ()
-    trusted = plan.model_copy(update={"files": {PARKED_SCRIPT: cluster.scripts[PARKED_SCRIPT]}})  # not a host's script
+    trusted = replace(plan, files={PARKED_SCRIPT: cluster.scripts[PARKED_SCRIPT]})  # not a host's script
     api = ParkedApi(trusted, cluster.remotes)
     api.avoid(late)
     pods = await optional(api.still_parked(), timeouts.ADVICE_S)

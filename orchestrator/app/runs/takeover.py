@@ -6,6 +6,7 @@ A takeover is allowed once the run's process has exited, or the heartbeat in its
 import math
 from collections.abc import Mapping
 from contextlib import suppress
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.adapters.runs.journal import is_abandoned
@@ -151,13 +152,9 @@ def take_over_from(
         *plan.lost,
         f"run {predecessor.run}: it can no longer be resumed or undone; the data that it set aside is kept",
     )
-    changes = {
-        "undoes": predecessor.run,
-        "phases": phases,
-        "files": scripts_used_by(phases, cluster.scripts),
-        "lost": lost,
-    }
-    return plan.model_copy(update=changes)
+    return replace(
+        plan, undoes=predecessor.run, phases=phases, files=scripts_used_by(phases, cluster.scripts), lost=lost
+    )
 
 
 async def wait_until_abandoned(cluster: Cluster, state: RunState) -> RunState:

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress
+from copy import replace
 from functools import partial
 
 from orchestrator.app.runs.restored_api import RestoredApi
@@ -55,7 +56,7 @@ async def check_webhooks(
 
 def _with_history(webhook: FailingWebhook, dead: Collection[DeadWebhook]) -> FailingWebhook:
     was_dead = DeadWebhook(configuration=webhook.configuration, name=webhook.name) in dead
-    return webhook.model_copy(update={"was_dead": was_dead})
+    return replace(webhook, was_dead=was_dead)
 
 
 async def _check(api: RestoredApi, scope: WebhookScope) -> FailingWebhook | str | None:

@@ -1,6 +1,7 @@
 """The snapshots that `--salvage` keeps on the laptop. They have every Secret, so `finish` deletes them."""
 
 from collections.abc import Sequence
+from typing import override
 
 from orchestrator.adapters.stores.directory import BackupDirectory, list_local_backups
 from orchestrator.app.runs.extension import RunExtension
@@ -28,6 +29,7 @@ def describe_salvaged(cluster: str, run: str, runs: Sequence[PastRun]) -> list[s
 
 
 class FinishRun(RunExtension):
+    @override
     async def verify(self, completed: CompletedRun) -> CompletedRun:
         """Delete the salvaged files last, when the members are known to agree."""
         files = _list_salvaged(self.plan.inventory.cluster)

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from types import FrameType
+from typing import override
 
 from orchestrator.core.text import format_duration, printable
 from orchestrator.reasons import reason_for
@@ -47,6 +48,7 @@ def log_failure(error: Exception) -> str:
 class OptionalWorkExecutor(ThreadPoolExecutor):
     """The event loop's executor. A command would wait at its end for a hung thread, so optional work gets daemons."""
 
+    @override
     def submit[Result](self, function: Callable[..., Result], /, *args: object, **kwargs: object) -> Future[Result]:
         if _is_overdue.get() is None:  # the caller is not optional work
             return super().submit(function, *args, **kwargs)

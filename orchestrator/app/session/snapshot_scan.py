@@ -1,7 +1,8 @@
 """Read all that the checks and the plan need from a snapshot, in one pass."""
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
@@ -94,4 +95,4 @@ def _with_decrypted(contents: Contents, outlines: OutlineStore) -> Contents:
                 renewals.append(read_lease(outlines.plain_value("Lease", name)).renewed_at_utc)
     newest = max(filter(None, renewals), default=None)
     renewal_utc = newest.isoformat() if newest else None
-    return contents.model_copy(update={"volumes": tuple(volumes), "newest_renewal_utc": renewal_utc})
+    return replace(contents, volumes=tuple(volumes), newest_renewal_utc=renewal_utc)

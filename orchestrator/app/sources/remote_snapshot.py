@@ -6,6 +6,7 @@ the snapshot is downloaded into a spool, which is a private directory for tempor
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from copy import replace
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -159,7 +160,7 @@ async def take_snapshot(
         size_bytes = max(size_bytes, facts.member.live.used_bytes)
     async with remote_snapshot_job(cluster, facts, run, size_bytes) as job:
         try:
-            await job.run_step(_TAKE, script.model_copy(update={"file": step_script(_TAKE)}))
+            await job.run_step(_TAKE, replace(script, file=step_script(_TAKE)))
         except SnapshotJobError as error:
             raise SnapshotJobError(explain_failed_snapshot(facts, str(error))) from error
         return await job.download(spool, name, *consumers)

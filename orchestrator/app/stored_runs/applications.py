@@ -1,7 +1,7 @@
 """Forecast what a rollback does to the applications. This changes nothing."""
 
 from collections.abc import Mapping
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.app.runs.leaders import gather_evidence
 from orchestrator.app.session.cluster import Cluster
@@ -41,7 +41,7 @@ async def forecast_rollback(
     applications = with_rollback_effects(restore.applications.after_rollback(), pods.services)
     if restore.applications.leaders is None or restore.cost is None:
         unknown = "unknown: whether a database has changed its primary, which the restore's plan does not record"
-        return applications.model_copy(update={"unknown": (unknown, *applications.unknown)})
+        return replace(applications, unknown=(unknown, *applications.unknown))
     masters = [facts_by_host[host.name] for host in cluster.inventory.masters]
     evidence = await gather_evidence(cluster, restore.leaders, restore.cost.prefix, masters, pods.by_host)
     return with_leaders(applications, list(leaders_after_rollback(restore.leaders, evidence)), is_rollback=True)

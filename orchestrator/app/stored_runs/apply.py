@@ -1,6 +1,7 @@
 """The `apply` command, which runs a saved plan unless the cluster has changed since it was made."""
 
 from collections.abc import Collection, Mapping
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.app.old_settings.preparation import ManifestTexts, planned_manifests
@@ -183,8 +184,8 @@ def _comparable_inventory(inventory: Inventory, ignored: Collection[str]) -> str
     """
     varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(
-        host.model_copy(update={**varying, "paths": host.paths.model_copy(update={"kubeconfig": ""})})
+        host.model_copy(update={**varying, "paths": replace(host.paths, kubeconfig="")})
         for host in inventory.hosts
         if host.name not in ignored
     )
-    return canonical_json(inventory.model_copy(update={"hosts": hosts}))
+    return canonical_json(replace(inventory, hosts=hosts))

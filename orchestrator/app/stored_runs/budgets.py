@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session.cluster import Cluster
@@ -32,6 +33,7 @@ class _LiveApi(RestoredApi):
 
     facts_by_host: Mapping[str, HostFacts] = field(default_factory=dict)
 
+    @override
     def page_query(self, host: str, page: str) -> Script:
         values = api_values(self.plan.inventory.host(host), self.facts_by_host[host], self.plan.run)
         return Script(file="observe/list.sh", values={**values, "private": "/run", "page": page})

@@ -9,8 +9,10 @@ import asyncio
 import math
 from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import override
 
 from orchestrator.app.restore.checks import CheckedRestore, examine_restore
 from orchestrator.app.restore.planning import RestoreForecast, forecast_checked, forecast_without_edits, plan_forecast
@@ -111,6 +113,7 @@ class _PreparedRollback(PreparedRestore):
     data_name = OLD_DATA_NAME
 
     @property
+    @override
     def rolled_back(self) -> RestoredObjects:
         return restored_by(self.restore)
 
@@ -146,6 +149,7 @@ class RollbackRequest:
 
 
 class EditedRollbackRun(RunExtension):
+    @override
     async def remake_snapshot(self, session: Session) -> Path:
         try:
             source = await self._salvage_during_run(session)
@@ -297,7 +301,7 @@ async def _without_old_data(
     cluster.reporter.note(f"rolling back without a copy: {obstacle}")
     if need.for_jobs:
         applications = with_unknown_jobs(plain.applications or Applications(), obstacle)
-        return ChosenRollback(plain.model_copy(update={"applications": applications}))
+        return ChosenRollback(replace(plain, applications=applications))
     return ChosenRollback(plain)
 
 
@@ -310,7 +314,7 @@ async def _is_api_ready(plain: Plan, cluster: Cluster) -> bool:
     queries = []
     for host, check in ready_checks(plain).items():
         private = f"{cluster.inventory.host(host).paths.state}/{plain.undoes}"  # the rollback has no directory yet
-        queries.append(cluster.query(host, check.model_copy(update={"values": check.values | {"private": private}})))
+        queries.append(cluster.query(host, replace(check, values={**check.values, "private": private})))
     return any(output.exit_code == 0 for output in await asyncio.gather(*queries))
 
 
@@ -331,8 +335,8 @@ async def _choose(
     chosen = await _choose_by_edits(request, need, checked, forecast, session, is_small=is_small)
     if chosen.file and is_small and not budget.is_urgent:  # its upload may take as long
         size_bytes = max(old_data.size_bytes, checked.scan.facts.size_bytes)
-        estimate = chosen.plan.estimate.model_copy(update={"copy_s": round(budget.estimate_s(size_bytes))})
-        chosen = replace(chosen, plan=chosen.plan.model_copy(update={"estimate": estimate}))
+        estimate = replace(chosen.plan.estimate, copy_s=round(budget.estimate_s(size_bytes)))
+        chosen = replace(chosen, plan=replace(chosen.plan, estimate=estimate))
     if request.protects:
         return chosen
     # Without a fence, such a database gets a stale primary. As in a restore, that also needs the override.
@@ -422,4 +426,4 @@ def _unprotected(plain: Plan, found: Applications, obstacle: str | None) -> Chos
     if found.leaders is not None:
         applications = with_unedited_leaders(applications, found.leaders)
     applications = with_doubted_databases(applications, found.ready)
-    return ChosenRollback(plain.model_copy(update={"applications": applications}))
+    return ChosenRollback(replace(plain, applications=applications))

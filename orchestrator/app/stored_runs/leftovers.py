@@ -10,6 +10,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.master import Master, build_masters
 from orchestrator.core.plans.undo.target import RunLeftovers
 from orchestrator.core.plans.undo.wal_period import parse_wal_period
@@ -28,8 +29,15 @@ async def _query_leftovers(cluster: Cluster, master: Master) -> RunLeftovers:
     wal = (master.kept_wal_path, master.staged_wal_path) if master.kept_wal_path else ()
     uploads = (master.tool_path, f"{master.run_dir}/etcd", master.archive_path, master.unpack_dir)
     others = (*uploads, master.staged_path, master.kept_manifests, *wal)
-    paths = {"data": master.etcd.data, "member": master.etcd.member_path, "kept": master.kept_path}
-    values = {"state": master.state, "run": master.run, **paths, "kept_wal": master.kept_wal_path, "others": others}
+    values: ScriptValues = {
+        "state": master.state,
+        "run": master.run,
+        "data": master.etcd.data,
+        "member": master.etcd.member_path,
+        "kept": master.kept_path,
+        "kept_wal": master.kept_wal_path,
+        "others": others,
+    }
     output = await cluster.query(master.name, Script(file="observe/leftovers.sh", values=values))
     if output.exit_code != 0:
         raise UnreachableError(

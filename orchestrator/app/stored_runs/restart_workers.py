@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 
 from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
@@ -105,12 +106,12 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
         raise RefusedError(with_advice(error.message, KEEP_RUNNING), suggest_command("check")) from None
     findings = sort_findings(with_departed_workers((*preflight.findings, *access), cluster.inventory))
     estimate = no_outage_estimate(CLEAN_UP_S + estimate_workers_s(cluster.inventory, facts_by_host))
-    estimate = estimate.model_copy(update={"restart_s": estimate_restart_s(cluster.inventory, facts_by_host)})
+    estimate = replace(estimate, restart_s=estimate_restart_s(cluster.inventory, facts_by_host))
     plan = assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
     if not stops_workers_pods(plan):
         return plan
     budgets = await find_broken_budgets(cluster, plan, facts_by_host)
-    return plan.model_copy(update={"findings": (*findings, *budgets)})  # last, so that they stay on the screen
+    return replace(plan, findings=(*findings, *budgets))  # last, so that they stay on the screen
 
 
 async def _check_api_access(cluster: Cluster, phases: Sequence[Phase]) -> list[Finding]:

@@ -8,7 +8,8 @@ import asyncio
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
@@ -350,7 +351,7 @@ async def _plan_undo(
     if kind is PlanKind.FINISH:
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
-        plan = plan.model_copy(update={"lost": (*plan.lost, *salvaged, *kept)})
+        plan = replace(plan, lost=(*plan.lost, *salvaged, *kept))
     overridden += tuple(overrides & {Check.HOOK_RUNNING})
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs, loss)
 
@@ -417,7 +418,7 @@ def _with_findings(plan: Plan, findings: tuple[Finding, ...], overridden: Sequen
     """Return the plan with these findings. Raises RefusedError if a finding is a blocker."""
     refuse_blocked(findings)
     overrides = tuple(dict.fromkeys((*plan.overrides, *overridden)))
-    return plan.model_copy(update={"findings": findings, "overrides": overrides})
+    return replace(plan, findings=findings, overrides=overrides)
 
 
 async def fence_and_replan(undo: PlannedUndo) -> Plan:
@@ -448,7 +449,7 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
         )
     lost = undo.plan.lost if undo.kind is PlanKind.FINISH else new_plan.lost
-    return new_plan.model_copy(update={"lost": lost, "findings": undo.plan.findings, "overrides": undo.plan.overrides})
+    return replace(new_plan, lost=lost, findings=undo.plan.findings, overrides=undo.plan.overrides)
 
 
 async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
@@ -541,17 +542,17 @@ async def _build_plan(
     )
     if kind is PlanKind.FINISH:
         findings = (*finish.check_same_cluster(undone, runs), *finish.check_copies(undone, runs))
-        return undo.model_copy(update={"findings": findings}), None
+        return replace(undo, findings=findings), None
     if not kind.reverts_a_run:
         return undo, None
     loss = describe_rollback_loss(undone) if kind is PlanKind.ROLLBACK else None
-    undo = undo.model_copy(update={"parking": undo_parking(plan, phases, undo.parking)})
+    undo = replace(undo, parking=undo_parking(plan, phases, undo.parking))
     if Path(plan.identity_path).is_file():  # noqa: ASYNC240 - another laptop may not have the file
-        undo = undo.model_copy(update={"identity_path": plan.identity_path})
+        undo = replace(undo, identity_path=plan.identity_path)
     if undone.needs_restore_after(kind):
         return with_choices_of(plan, undo), loss
     if kind is PlanKind.ROLLBACK and plan.applications and not undo.leaves_no_quorum:
-        undo = undo.model_copy(update={"applications": await forecast_rollback(cluster, plan, facts_by_host, pods)})
+        undo = replace(undo, applications=await forecast_rollback(cluster, plan, facts_by_host, pods))
     return with_overrides_of(plan, undo), loss
 
 

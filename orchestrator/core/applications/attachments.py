@@ -8,6 +8,7 @@ Source: kubernetes/kubernetes pkg/controller/volume/attachdetach (populateActual
 """
 
 from collections.abc import Iterator, Sequence
+from copy import replace
 from functools import cache, cached_property, partial
 from hashlib import sha256
 
@@ -66,7 +67,7 @@ class AttachmentForecast:
         stores = filter(None, (self._copy, live))
         has_disks = any(store.names(ATTACHMENT) or store.names("CSIDriver") for store in stores)
         count = len(live.names(ATTACHMENT)) if live and has_disks else None
-        return parking.model_copy(update={"attachments": count, "disk_nodes": tuple(sorted(nodes))})
+        return replace(parking, attachments=count, disk_nodes=tuple(sorted(nodes)))
 
     def _examine(self, disk: CsiDisk, locator: DiskLocator) -> None:
         recorded = {node for node, evidence in locator.evidence[disk].items() if evidence.stored}

@@ -5,7 +5,7 @@ which may never happen without a revision bump, or on a worker that cannot reach
 """
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.history import was_placed_later
@@ -78,7 +78,7 @@ def _parked_before(forecast_input: ForecastInput) -> Iterator[ParkedPod]:
         running = {pod.uid for pod in forecast_input.running_pods()}
         for parked in forecast_input.inherited.pods:
             if forecast_input.evidence.may_be_restored and parked.uid not in running:
-                yield parked.model_copy(update={"rivals": ()})
+                yield replace(parked, rivals=())
         return
     scheduler = SCHEDULER.encode()
     for name in live.names("Pod"):

@@ -1,7 +1,8 @@
 """Compare a snapshot with the live cluster, and predict what a restore does to the applications."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 
 from orchestrator.core.applications.addresses import AddressForecast
 from orchestrator.core.applications.attachments import AttachmentForecast
@@ -243,7 +244,7 @@ def _correct_addresses(
     unallocated = {}
     with failures.examining("the pods' addresses"):
         addresses = AddressForecast(forecast_input, groups)
-        parking = parking.model_copy(update={"addresses": addresses.writes({pod.name for pod in parking.pods})})
+        parking = replace(parking, addresses=addresses.writes({pod.name for pod in parking.pods}))
         unallocated = addresses.unallocated()
     return parking, unallocated
 
@@ -320,7 +321,7 @@ def _lacking_keys(forecast_input: ForecastInput, harms: Sequence[Harm]) -> list[
 def _with_doubts(ready: Readiness, doubts: Mapping[Workload, str]) -> Iterator[ReadyWorkload]:
     for key, workload in ready.items():
         doubt = doubts.get(Workload(*key))
-        yield workload.model_copy(update={"doubt": doubt}) if doubt else workload
+        yield replace(workload, doubt=doubt) if doubt else workload
 
 
 def _written_pods(forecast_input: ForecastInput, harms: Sequence[Harm]) -> set[str]:

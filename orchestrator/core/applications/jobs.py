@@ -26,6 +26,7 @@ import json
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.applications.cron_jobs import describe_renewal, last_run_s
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
@@ -212,7 +213,7 @@ class _UnfinishedJob:
             return self._hold(what, cause)
         run = None
         if self.work.others and not self._has_later_run():  # the CronJob's own edit names those objects
-            run = self._unrepeated(RunOutcome.SUCCEEDED).model_copy(update={"loses_ttl": self._would_expire()})
+            run = replace(self._unrepeated(RunOutcome.SUCCEEDED), loses_ttl=self._would_expire())
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status, run=run)

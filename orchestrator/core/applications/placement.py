@@ -6,7 +6,7 @@ it may have been deleted by mistake. Without a status it has no capacity, until 
 
 import re
 from collections.abc import Collection, Iterator
-from dataclasses import replace
+from copy import replace
 from itertools import chain
 
 from orchestrator.core.applications.addresses import moved_endpoints
@@ -61,7 +61,7 @@ def with_placement(forecast_input: ForecastInput) -> ForecastInput:
 
 def _with_moved_pods(forecast_input: ForecastInput) -> ForecastInput:
     if (reason := why_no_pods(forecast_input)) and _has_rescheduled_pod(forecast_input):
-        placement = placement_of(forecast_input).model_copy(update={"why_no_pods": reason})
+        placement = replace(placement_of(forecast_input), why_no_pods=reason)
         return replace(forecast_input, placement=placement)
     kept = pods_to_keep(forecast_input)
     writes = [carry_pod(name) for name in kept]
@@ -92,7 +92,7 @@ def _with_writes(forecast_input: ForecastInput, writes: Iterator[ProtectiveWrite
     if not made:
         return forecast_input
     placement = placement_of(forecast_input)
-    placement = placement.model_copy(update={"writes": (*placement.writes, *made)})
+    placement = replace(placement, writes=(*placement.writes, *made))
     return replace(forecast_input, snapshot=snapshot.with_changes(values), placement=placement)
 
 
@@ -201,7 +201,7 @@ def without_stranded_pods(forecast_input: ForecastInput, groups: PodGroups, choi
         return forecast_input
     needed = irreplaceable_backends(forecast_input.snapshot, set(removable))
     removals = [ProtectiveWrite(kind=WriteKind.REMOVE_POD, name=name) for name in removable if name not in needed]
-    return replace(forecast_input, placement=placement.model_copy(update={"writes": (*placement.writes, *removals)}))
+    return replace(forecast_input, placement=replace(placement, writes=(*placement.writes, *removals)))
 
 
 def _has_no_successor(forecast_input: ForecastInput, name: str) -> bool:

@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.hosts.pods import HostPod
@@ -42,6 +42,7 @@ class Workload(NamedTuple):
         """Whether its pods have an identity. The StatefulSets of other API groups give that too."""
         return self.kind.partition(".")[0] == "StatefulSet"
 
+    @override
     def __str__(self) -> str:
         return f"{short_kind(self.kind)} {self.name}"
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, partial
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from orchestrator.core.applications.configuration import DataSource, has_same_data
 from orchestrator.core.applications.job_roles import job_roles, names_resource, secret_writers, writable_resources
@@ -42,6 +42,7 @@ class _Change(NamedTuple):
         is_stored_secret = self.key.resource == "secrets" and self.verbs != _DELETING
         return is_stored_secret and not self.key.name.startswith(HELM_RECORD)
 
+    @override
     def __str__(self) -> str:
         return f"{KINDS.get(self.key.resource, self.key.resource)} {self.key.full_name}"
 

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Mapping, Sequence
+from copy import replace
 from typing import NamedTuple
 
 from orchestrator.core.hosts.disks import DiskUse
@@ -116,24 +117,22 @@ class CopyBudget(NamedTuple):
 
 def with_risks(applications: Applications, unedited: Applications, obstacle: str | None) -> Applications:
     """Add to a plain rollback what the forecast of the old data has found."""
-    risks = [
-        effect.model_copy(update={"is_preventable": False}) for effect in unedited.effects if effect.kind in _RISKS
-    ]
+    risks = [replace(effect, is_preventable=False) for effect in unedited.effects if effect.kind in _RISKS]
     gaps = [f"cannot protect disks, primaries, PVs or Jobs, because {obstacle}"] if obstacle else []
     gaps += [line for line in unedited.unknown if line not in applications.unknown]
-    changes = {
-        "effects": (*risks, *applications.effects),
-        "unknown": (*gaps, *applications.unknown),
-        "may_lack_workers": applications.may_lack_workers or unedited.may_lack_workers,
-        "moved_disks": unedited.moved_disks,
-        "lacking_keys": unedited.lacking_keys,
-    }
-    return applications.model_copy(update=changes)
+    return replace(
+        applications,
+        effects=(*risks, *applications.effects),
+        unknown=(*gaps, *applications.unknown),
+        may_lack_workers=applications.may_lack_workers or unedited.may_lack_workers,
+        moved_disks=unedited.moved_disks,
+        lacking_keys=unedited.lacking_keys,
+    )
 
 
 def with_unknown_jobs(applications: Applications, obstacle: str) -> Applications:
     line = f"unknown: whether a Job or a CronJob will repeat its work since the restore, because {obstacle}"
-    return applications.model_copy(update={"unknown": (line, *applications.unknown)})
+    return replace(applications, unknown=(line, *applications.unknown))
 
 
 def with_doubted_databases(applications: Applications, ready: Sequence[ReadyWorkload]) -> Applications:
@@ -146,8 +145,8 @@ def with_doubted_databases(applications: Applications, ready: Sequence[ReadyWork
     workloads = {_place(workload): workload for workload in ready if _place(workload) in doubted}
     workloads |= {_place(workload): workload for workload in applications.ready_before or ()}
     for place in doubted.intersection(workloads):
-        workloads[place] = workloads[place].model_copy(update={"doubt": "may have a stale primary"})
-    return applications.model_copy(update={"ready_before": tuple(workloads.values())})
+        workloads[place] = replace(workloads[place], doubt="may have a stale primary")
+    return replace(applications, ready_before=tuple(workloads.values()))
 
 
 def _place(workload: ReadyWorkload) -> tuple[str, str]:
@@ -165,7 +164,7 @@ def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]],
 
     ``failed`` is an unfinished rollback through a copy, whose retained PVs lose that protection too.
     """
-    disks = {moved.disk: moved.model_copy(update={"unrecorded": {}}) for moved in restore.moved_disks}
+    disks = {moved.disk: replace(moved, unrecorded={}) for moved in restore.moved_disks}
     claims = {volume.name: volume.claim for volume in restore.volumes}
     restored_s = to_unix_time(restore.made_at_utc)
     for node, uses in disks_by_node.items():
@@ -173,8 +172,7 @@ def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]],
             if use.volume in claims and use.since_s > restored_s:
                 found = MovedDisk(**use.disk._asdict(), volume=use.volume, claim=claims[use.volume])
                 disks.setdefault(use.disk, found).unrecorded[node] = ""
-    suspected = {"recorded": None, "stale": (), "is_suspected": True}
-    moved_disks = tuple(disks[disk].model_copy(update=suspected) for disk in sorted(disks))
+    moved_disks = tuple(replace(disks[disk], recorded=None, stale=(), is_suspected=True) for disk in sorted(disks))
     what = "may have moved since the restore, so its pod may fail to start, or WRITE TO ANOTHER DISK"
     effects = [Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what) for moved in moved_disks]
     what = "will not be retained, and may be deleted with its data"

@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import nullcontext
+from copy import replace
 from typing import NamedTuple
 
 from orchestrator.core.applications.failures import ForecastFailures
@@ -80,7 +81,7 @@ class ServiceForecast:
             nodes[service.name] = tuple(sorted({self._groups.running[uid] for uid in service.newer}))
         parked = {pod.name for pod in parking.pods}
         unready = tuple(self._unready_writes(parked)) if self._forecast_input.scope.parked_pods else ()
-        return parking.model_copy(update={"unready": unready, "service_nodes": nodes})
+        return replace(parking, unready=unready, service_nodes=nodes)
 
     def _unready_writes(self, edited: Collection[str]) -> Iterator[ProtectiveWrite]:
         """Mark the stateless pods that are gone, except the ``edited`` ones. An unready database could fail over.
@@ -139,10 +140,10 @@ def services_after_rollback(
 
 def with_rollback_effects(applications: Applications, services: Sequence[ChangedService] | None) -> Applications:
     if services is None:
-        return applications.model_copy(update={"unknown": ("unknown: which Services will lose all their endpoints",)})
+        return replace(applications, unknown=("unknown: which Services will lose all their endpoints",))
     harms = sorted(service_harms(services), key=lambda harm: harm.kind is not EffectKind.DNS_DOWN)
     effects = [Effect(kind=harm.kind, subject=harm.subject, what=harm.what) for harm in harms]
-    return applications.model_copy(update={"effects": (*applications.effects, *effects)})
+    return replace(applications, effects=(*applications.effects, *effects))
 
 
 def service_harms(services: Sequence[ChangedService]) -> Iterator[Harm]:

@@ -6,7 +6,7 @@ or has another UID, is reclaimed. A reference without a UID reserves the PV for 
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.checks.laptop_space import check_laptop_space
@@ -211,7 +211,7 @@ def keep_volume(
     if not is_released:
         # If the PVC gets its older PV back, recreating it for this one would undo the restore.
         kind = WriteKind.RETAIN_VOLUME if has_older_volume else WriteKind.RESERVE_VOLUME
-        return write.model_copy(update={"kind": kind, "argument": pvc})
+        return replace(write, kind=kind, argument=pvc)
     # A released volume stays released. Its PVC's name may belong to another volume by now.
     return None if _is_reclaimed(live_object) else write
 

@@ -3,6 +3,7 @@
 import posixpath
 import re
 from dataclasses import dataclass, replace
+from typing import override
 
 from orchestrator.errors import UsageError
 
@@ -21,6 +22,7 @@ _ON_HOST = re.compile(r"(?P<host>[A-Za-z0-9][A-Za-z0-9._-]*):(?P<path>/.*)")
 class LocalLocation:
     path: str
 
+    @override
     def __str__(self) -> str:
         return self.path
 
@@ -35,6 +37,7 @@ class HostLocation:
     host: str
     path: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.host}:{self.path}"
 
@@ -52,6 +55,7 @@ class SftpLocation:
     login: str
     path: str
 
+    @override
     def __str__(self) -> str:
         return f"sftp://{self.login}/{self.path.removeprefix('/')}"
 
@@ -67,6 +71,7 @@ class ObjectStoreLocation:
     bucket: str
     key: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.scheme}://{self.bucket}/{self.key}"
 

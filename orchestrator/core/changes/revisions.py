@@ -1,7 +1,7 @@
 """The range of revisions that identifies an action."""
 
 import re
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from orchestrator.errors import UsageError
 
@@ -10,6 +10,7 @@ class RevisionRange(NamedTuple):
     first: int
     last: int
 
+    @override
     def __str__(self) -> str:
         return f"{self.first}-{self.last}"
 

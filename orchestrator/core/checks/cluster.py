@@ -1,6 +1,7 @@
 """Checks of the cluster as a whole: its Nodes, its lost masters and its peer addresses."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from copy import replace
 
 from orchestrator.core.checks.manual import RestoreMethod
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -51,7 +52,7 @@ def check_unlisted_nodes(
     if join_names(unlisted) != ", ".join(unlisted):
         what += "; `check --json` lists all"
     finding = warn(Check.OTHER_NODES, "", what, _advise_init(inventory, unseen, new_file, snapshot))
-    yield finding.model_copy(update={"nodes": tuple(unlisted)})
+    yield replace(finding, nodes=tuple(unlisted))
 
 
 def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str, snapshot: str) -> str:

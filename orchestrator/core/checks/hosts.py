@@ -3,6 +3,7 @@
 import math
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
+from copy import replace
 
 from orchestrator.core.checks.sudo_log import check_sudo_log
 from orchestrator.core.hosts.completion import find_kubeconfig
@@ -62,7 +63,7 @@ def unreachable_host_findings(
         reason = causes[host.name] if is_shared else errors[host.name]
         if host.name in slow:
             finding = block(Check.SLOW_HOST, host.name, f"the host is reachable, but slow: {reason}", SLOW_HOST_ADVICE)
-            yield finding.model_copy(update={"severity": Severity.WARN}) if host.role is Role.WORKER else finding
+            yield replace(finding, severity=Severity.WARN) if host.role is Role.WORKER else finding
         elif host.role is Role.WORKER:
             what = f"unreachable ({reason}): unless its Node has left, a restore stays unfinished until it restarts"
             remedy = f"if it is permanently lost, exclude it: --without {'HOST' if is_shared else host.name}"

@@ -2,6 +2,7 @@
 
 import shlex
 from collections.abc import Collection, Iterator
+from copy import replace
 
 from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -110,7 +111,7 @@ def _has_etcd_container(facts: HostFacts) -> bool:
 def _warn_unless_needed(facts: HostFacts, finding: Finding) -> Finding:
     """Return a warning unless the service runs a part of the control plane, because a restore needs no other."""
     is_needed = _runs_control_plane(facts) or (finding.name == Check.RUNTIME_DOWN and _has_etcd_container(facts))
-    return finding if is_needed else finding.model_copy(update={"severity": Severity.WARN})
+    return finding if is_needed else replace(finding, severity=Severity.WARN)
 
 
 def _check_missing_files(host: Host, facts: HostFacts) -> Iterator[Finding]:

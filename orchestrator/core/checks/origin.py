@@ -4,6 +4,7 @@ If so, the operator is not asked to verify that, and a member without a name can
 """
 
 from collections.abc import Collection, Sequence
+from copy import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, read_backup_metadata
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -64,7 +65,7 @@ def is_data_of_master(snapshot: SnapshotFacts, root_ca_sha256: str, facts: HostF
 def without_origin(metadata: BackupMetadata, facts: HostFacts) -> BackupMetadata:
     """Drop the master's CA from the metadata of data that was merely found there, and may be another cluster's."""
     files = {path: sha256 for path, sha256 in metadata.shared_files.items() if path != facts.api.client_ca}
-    return metadata.model_copy(update={"shared_files": files})
+    return replace(metadata, shared_files=files)
 
 
 def _live_uids(masters: Sequence[HostFacts]) -> set[str]:

@@ -1,7 +1,7 @@
 """Check that the masters can start after an undo or a `put-back`, which replace their data or files."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.checks.encryption import unreadable_keys
 from orchestrator.core.checks.node import check_start_requirements
@@ -40,7 +40,7 @@ def with_put_back_advice(finding: Finding, runs: Iterable[PastRun]) -> Finding:
     for past in runs:
         if past.plan.kind is PlanKind.PUT_BACK and not past.undone_by and not past.finished_by:
             advice = f"if put-back replaced it, roll back run {past.plan.run}"
-            return finding.model_copy(update={"remedy": f"{finding.remedy}; {advice}, then repeat this command"})
+            return replace(finding, remedy=f"{finding.remedy}; {advice}, then repeat this command")
     return finding
 
 
@@ -83,7 +83,7 @@ def check_changed_settings(
             yield _as_warning(finding)
         else:
             remedy = f"keep the current files; to restore other data before anything starts: --override {finding.name}"
-            yield finding.model_copy(update={"remedy": remedy})
+            yield replace(finding, remedy=remedy)
 
 
 def without_retired_keys(data: StoredData, serving: Iterable[HostFacts]) -> StoredData:
@@ -112,4 +112,4 @@ def check_unread_settings(host: Host, facts: HostFacts, paths: Collection[str]) 
 
 
 def _as_warning(finding: Finding) -> Finding:
-    return finding.model_copy(update={"severity": Severity.WARN, "remedy": remedy_without_override(finding)})
+    return replace(finding, severity=Severity.WARN, remedy=remedy_without_override(finding))

@@ -1,6 +1,7 @@
 """Tell the API servers that were removed since the snapshot from those that are only down."""
 
 from collections.abc import Mapping
+from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
@@ -21,8 +22,8 @@ def without_staying_api_servers(cost: Cost, inventory: Inventory, facts_by_host:
             continue
         removed = tuple(address for address in row.deleted.names if address not in staying)
         unnamed = row.deleted.total - len(row.deleted.names)
-        rows.append(row.model_copy(update={"deleted": Changes(total=len(removed) + unnamed, names=removed)}))
-    return cost.model_copy(update={"resources": tuple(rows)})
+        rows.append(replace(row, deleted=Changes(total=len(removed) + unnamed, names=removed)))
+    return replace(cost, resources=tuple(rows))
 
 
 def _control_plane_addresses(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> set[str]:

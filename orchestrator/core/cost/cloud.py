@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable
+from copy import replace
 
 from orchestrator.core.model.cost import MAX_EXTERNAL_NAMES, SERVICES, ChangeKind, Changes, Cost, ResourceCost
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -24,7 +25,7 @@ def with_cloud_changes(cost: Cost, snapshot: OutlineStore, live: OutlineStore | 
     if _has_unknown_balancers(cost, snapshot, live):
         unknown.append(SERVICES)
     changed = tuple(row for row in rows.values() if row != ResourceCost(resource=row.resource))
-    return cost.model_copy(update={"cloud": changed, "cloud_unknown": tuple(unknown)})
+    return replace(cost, cloud=changed, cloud_unknown=tuple(unknown))
 
 
 def _has_unknown_balancers(cost: Cost, snapshot: OutlineStore, live: OutlineStore | None) -> bool:
@@ -61,4 +62,4 @@ def _compare(
         change.value: Changes(total=len(found), names=tuple(found[:MAX_EXTERNAL_NAMES]))
         for change, found in names.items()
     }
-    return ResourceCost(resource=resource, **changes)
+    return ResourceCost.model_validate({"resource": resource, **changes})

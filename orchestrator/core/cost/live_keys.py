@@ -9,6 +9,7 @@ from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, read_range
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.snapshot import SnapshotFacts
 
@@ -78,7 +79,7 @@ def read_key_page(stdout: bytes) -> KeyPage:
 def value_page_query(facts: HostFacts, keys: Sequence[bytes], revision: int) -> Script:
     """Return the query for the values of these keys. A ``revision`` of 0 means the newest."""
     assert facts.member.config is not None
-    wanted = {"revision": str(revision), "keys": tuple(b64encode(key).decode() for key in keys)}
+    wanted: ScriptValues = {"revision": str(revision), "keys": tuple(b64encode(key).decode() for key in keys)}
     values = {**client_values(facts.member.config), **wanted}
     return Script(file="observe/live_values.sh", values=values, timeout_s=timeouts.KEY_PAGE_S)
 

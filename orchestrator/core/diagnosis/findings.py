@@ -1,6 +1,7 @@
 """The findings that a diagnosis adds to those of the checks, and the findings that it makes redundant."""
 
 from collections.abc import Iterator, Sequence
+from typing import assert_never
 
 from orchestrator.core.diagnosis.advice import Diagnosis
 from orchestrator.core.diagnosis.state import (
@@ -122,6 +123,8 @@ def _service_finding(service: Service, cause: Cause) -> Finding | None:
             return warn(Check.API_SERVICE, *details)
         case ServiceKind.CERTIFICATES | ServiceKind.KUBELET:  # the checks report these
             return None
+        case _:
+            assert_never(service.kind)
 
 
 def _member_finding(member: Member, cause: Cause) -> Finding:

@@ -1,5 +1,7 @@
 """Choose the queries of a diagnosis. Logs and disks are searched only where something does not work."""
 
+from copy import replace
+
 from orchestrator.core.diagnosis.links import listens, peers_of
 from orchestrator.core.diagnosis.lost_data import may_be_new
 from orchestrator.core.diagnosis.observations.earlier_data import earlier_data_query
@@ -90,7 +92,7 @@ def earlier_data_queries(
             facts, usual, lists_all=has_fault, served_uid=served_uid, is_brief=is_brief, reads_history=is_new
         )
         if is_brief and facts.volume.members_on_disk and not is_new:
-            script = script.model_copy(update={"timeout_s": ADVICE_S // 3})
+            script = replace(script, timeout_s=ADVICE_S // 3)
         queries[host] = script
     return queries
 

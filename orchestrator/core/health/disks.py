@@ -1,6 +1,7 @@
 """What the moved disks that remain open mean for their workloads."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from copy import replace
 from typing import NamedTuple
 
 from orchestrator.core.health.lists import Object, name_of
@@ -45,7 +46,7 @@ def still_open(
         elif nodes and (moved.is_shared or moved.volume not in attached):
             records = [record for record in attachments if record.volume == moved.volume]
             waiting = tuple(record.name for record in records if not record.is_attached)
-            remaining.append(moved.model_copy(update={"unrecorded": nodes, "waiting": waiting}))
+            remaining.append(replace(moved, unrecorded=nodes, waiting=waiting))
     return remaining
 
 
@@ -61,7 +62,7 @@ def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAt
             records = [record for record in attachments if record.volume == moved.volume]
             stale = tuple(record.node for record in records if record.is_attached)
             unrecorded = {node: "" for node in moved.unrecorded if node not in stale and moved.driver in attaching}
-            yield moved.model_copy(update={"stale": stale, "unrecorded": unrecorded, "is_suspected": False})
+            yield replace(moved, stale=stale, unrecorded=unrecorded, is_suspected=False)
 
 
 def pods_at_risk(moved: MovedDisk, pods: Iterable[LivePod]) -> list[LivePod]:
@@ -70,7 +71,7 @@ def pods_at_risk(moved: MovedDisk, pods: Iterable[LivePod]) -> list[LivePod]:
 
 def with_pods(moved: MovedDisk, pods: Iterable[LivePod]) -> MovedDisk:
     """Add the pods to delete. One without a controller would not be recreated."""
-    return moved.model_copy(update={"pods": tuple(pod.name for pod in pods_at_risk(moved, pods) if pod.workload)})
+    return replace(moved, pods=tuple(pod.name for pod in pods_at_risk(moved, pods) if pod.workload))
 
 
 def disk_doubts(disks: Iterable[MovedDisk], pods: Sequence[LivePod]) -> dict[WorkloadName, str]:

@@ -6,7 +6,8 @@ exactly the containers that the status lists, if they have started since the res
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 from enum import IntEnum, auto
 
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
@@ -161,7 +162,7 @@ def summarize(total: int, shortfalls: Iterable[Shortfall], *, counts_failures: b
         elif counts_failures:
             not_back.append(shortfall.workload)
         else:
-            not_back.append(shortfall.workload.model_copy(update={"is_failing": False}))
+            not_back.append(replace(shortfall.workload, is_failing=False))
     not_back.sort(key=lambda workload: workload.ready > 0)  # workloads without any ready pod come first
     back = total - len(not_back) - len(unconfirmed)
     return ApplicationHealth(back=back, not_back=tuple(not_back), unconfirmed=tuple(unconfirmed))

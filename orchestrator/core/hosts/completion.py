@@ -4,6 +4,7 @@ A plan contains the completed inventory, so that resuming or undoing a restore u
 """
 
 from collections.abc import Mapping
+from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, node_name
@@ -30,15 +31,17 @@ def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFac
     hosts = []
     for host in inventory.hosts:
         facts = facts_by_host.get(host.name) or HostFacts(host.name)
-        updates = {
-            "node": _find_node_name(host, facts, nodes, nodes_by_address),
-            "units": _with_runtime(host.units, runtime_unit(host, facts)),
-            "paths": host.paths.model_copy(
-                update={"kubeconfig": find_kubeconfig(host, facts) or host.paths.kubeconfig}
-            ),
-        }
-        hosts.append(host if host.role is Role.BASTION else host.model_copy(update=updates))
-    return inventory.model_copy(update={"hosts": tuple(hosts)})
+        hosts.append(
+            host
+            if host.role is Role.BASTION
+            else replace(
+                host,
+                node=_find_node_name(host, facts, nodes, nodes_by_address),
+                units=_with_runtime(host.units, runtime_unit(host, facts)),
+                paths=replace(host.paths, kubeconfig=find_kubeconfig(host, facts) or host.paths.kubeconfig),
+            )
+        )
+    return replace(inventory, hosts=tuple(hosts))
 
 
 def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
@@ -54,8 +57,8 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
         shows_runtime = facts.kubelet.runtime and not facts.markers.hold
         units = host.units if shows_runtime else _with_runtime(host.units, planned_host.units.runtime)
         node = host.node if is_node_name_known(host, facts) else planned_host.node
-        hosts.append(host.model_copy(update={"node": node, "units": units}))
-    return inventory.model_copy(update={"hosts": tuple(hosts)})
+        hosts.append(replace(host, node=node, units=units))
+    return replace(inventory, hosts=tuple(hosts))
 
 
 def _with_runtime(units: Units, runtime: str) -> Units:

@@ -11,7 +11,8 @@ An agent is a vendor's service that manages etcd and can restore its data on req
 
 import posixpath
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from orchestrator.core import timeouts
@@ -212,8 +213,8 @@ class Distro:
         # This query runs before the host's container runtime is known, and again afterwards. Before a plan from a file
         # is executed, the facts that it was made from are compared with fresh ones, so both queries must list the same
         # units. A CRI runtime, such as containerd, is therefore always queried as if it were Docker.
-        docker = host.units.model_copy(update={"runtime": DOCKER})
-        probed = host.model_copy(update={"units": docker}) if host.units.runtime in CRI_RUNTIMES else host
+        docker = replace(host.units, runtime=DOCKER)
+        probed = replace(host, units=docker) if host.units.runtime in CRI_RUNTIMES else host
         units = tuple(
             unit
             for group in (*self.control.units_stopped_before_etcd(probed), *self.units_stopped_with_etcd(probed))
@@ -337,7 +338,7 @@ def manifests_aside(host: Host, run: str) -> str:
 
 def move_manifests_script(script: str, host: Host, run: str, *manifests: str) -> Script:
     """Return a call of ``script``, which either moves the manifests out of kubelet's directory or moves them back."""
-    values = {"manifests": host.paths.manifests, "aside": manifests_aside(host, run), "files": manifests}
+    values: ScriptValues = {"manifests": host.paths.manifests, "aside": manifests_aside(host, run), "files": manifests}
     return Script(file=script, values=values, timeout_s=timeouts.SMALL_WRITE_S)
 
 

@@ -90,38 +90,44 @@ class Restart(StrEnum):
 class Units(Frozen):
     """Names of the systemd units."""
 
-    kublr: UnitName = Field("kublr", description="Kublr's agent; it starts kubelet and runtime.")
-    kubelet: UnitName = Field("kubelet", description="The kubelet. Default: kubelet, or kublr-kubelet with kublr.")
-    runtime: UnitName = Field(
-        "containerd", description="The container runtime. Default: the one that runs the host's pods."
+    kublr: UnitName = Field(default="kublr", description="Kublr's agent; it starts kubelet and runtime.")
+    kubelet: UnitName = Field(
+        default="kubelet", description="The kubelet. Default: kubelet, or kublr-kubelet with kublr."
     )
-    runtime_socket: UnitName = Field("docker.socket", description="The socket that can start the runtime.")
-    etcd: UnitName = Field("etcd", description="etcd, if it runs as a unit (distributions systemd and kubeadm).")
+    runtime: UnitName = Field(
+        default="containerd", description="The container runtime. Default: the one that runs the host's pods."
+    )
+    runtime_socket: UnitName = Field(default="docker.socket", description="The socket that can start the runtime.")
+    etcd: UnitName = Field(
+        default="etcd", description="etcd, if it runs as a unit (distributions systemd and kubeadm)."
+    )
     api_server: UnitName = Field(
-        "kube-apiserver", description="The API server (distribution systemd), if a unit runs it."
+        default="kube-apiserver", description="The API server (distribution systemd), if a unit runs it."
     )
     controller_manager: UnitName = Field(
-        "kube-controller-manager", description="The controller-manager (distribution systemd)."
+        default="kube-controller-manager", description="The controller-manager (distribution systemd)."
     )
-    scheduler: UnitName = Field("kube-scheduler", description="The scheduler (distribution systemd).")
+    scheduler: UnitName = Field(default="kube-scheduler", description="The scheduler (distribution systemd).")
 
 
 class Paths(Frozen):
     """Paths on the hosts. Each must be absolute, without `.`, `..`, spaces or a trailing slash."""
 
-    state: HostPath = Field("/var/lib/orchestrator", description="The orchestrator's state directory.")
-    kublr: HostPath = Field("/opt/kublr/bin/kublr", description="The Kublr binary.")
-    manifests: HostPath = Field("/etc/kubernetes/manifests", description="Directory of the static pod manifests.")
-    data: HostPath | None = Field(
-        None, description="etcd's data volume, or its directory in it. Default: found on the host."
+    state: HostPath = Field(default="/var/lib/orchestrator", description="The orchestrator's state directory.")
+    kublr: HostPath = Field(default="/opt/kublr/bin/kublr", description="The Kublr binary.")
+    manifests: HostPath = Field(
+        default="/etc/kubernetes/manifests", description="Directory of the static pod manifests."
     )
-    hosts: HostPath = Field("/etc/hosts", description="The hosts file.")
-    units: HostPath = Field("/etc/systemd/system", description="systemd's unit directory, for drop-ins.")
+    data: HostPath | None = Field(
+        default=None, description="etcd's data volume, or its directory in it. Default: found on the host."
+    )
+    hosts: HostPath = Field(default="/etc/hosts", description="The hosts file.")
+    units: HostPath = Field(default="/etc/systemd/system", description="systemd's unit directory, for drop-ins.")
     certificates: HostPath | None = Field(
-        None, description="Root of etcd's certificates. Default: found in the manifest."
+        default=None, description="Root of etcd's certificates. Default: found in the manifest."
     )
     kubeconfig: HostPath = Field(
-        "/etc/kubernetes/admin.conf",
+        default="/etc/kubernetes/admin.conf",
         description="A kubeconfig with a certificate or token, used on hosts with an API server to verify the API. "
         "If the default is missing, another one on the host is used.",
     )
@@ -133,21 +139,24 @@ class Settings(Frozen):
     A host's own settings override those of its group, which override the defaults.
     """
 
-    port: Port | None = Field(None, description="TCP port of sshd. Default: from ssh_config, else 22.")
-    user: UserName | None = Field(None, description="Login name. Default: from ssh_config, else the laptop's user.")
-    key: LaptopPath | None = Field(
-        None, description="Private key file on the laptop, relative to this file. Keys of the ssh-agent are tried too."
+    port: Port | None = Field(default=None, description="TCP port of sshd. Default: from ssh_config, else 22.")
+    user: UserName | None = Field(
+        default=None, description="Login name. Default: from ssh_config, else the laptop's user."
     )
-    jump: Jump = Field(None, description="Name of the bastion to connect through, or none.")
-    sudo: Sudo = Field(Sudo.AUTO, description="How to become root. Hosts with `password` share one password.")
+    key: LaptopPath | None = Field(
+        default=None,
+        description="Private key file on the laptop, relative to this file. Keys of the ssh-agent are tried too.",
+    )
+    jump: Jump = Field(default=None, description="Name of the bastion to connect through, or none.")
+    sudo: Sudo = Field(default=Sudo.AUTO, description="How to become root. Hosts with `password` share one password.")
     host_key: tuple[HostKey, ...] = Field(
-        (), description="The only host keys to accept: SHA256 fingerprints or public key lines."
+        default=(), description="The only host keys to accept: SHA256 fingerprints or public key lines."
     )
     known_hosts: tuple[LaptopPath, ...] = Field(
-        (), description="Additional known_hosts files on the laptop, relative to this file."
+        default=(), description="Additional known_hosts files on the laptop, relative to this file."
     )
     config: LaptopPath | None = Field(
-        None, description="ssh_config file on the laptop, relative to this file, or none."
+        default=None, description="ssh_config file on the laptop, relative to this file, or none."
     )
     units: Units = Field(default_factory=Units, description="Names of the systemd units.")
     paths: Paths = Field(default_factory=Paths, description="Paths on the host.")
@@ -157,9 +166,9 @@ class HostDeclaration(Settings):
     """One host: its address and its own settings."""
 
     address: Address = Field(description="IP address or DNS name that the laptop (or bastion) connects to.")
-    node: Name | None = Field(None, description="Name of its Kubernetes Node. Default: found on the host.")
+    node: Name | None = Field(default=None, description="Name of its Kubernetes Node. Default: found on the host.")
     advertise_address: Address | None = Field(
-        None,
+        default=None,
         description="IP address of etcd and the API server, if `join` sets this machine up with kubeadm. "
         "Default: its old member's address, or else the one from which it reaches the other masters.",
     )
@@ -180,23 +189,23 @@ class WorkerPolicy(Frozen):
     """How the workers are restarted after the restore."""
 
     batch: Batch = Field(
-        1,
+        default=1,
         description="Number of workers restarted at the same time, or a percentage such as 25%. "
         "Default: 1, or 10% from 20 workers if their pods keep running.",
     )
     restart: Restart = Field(
-        Restart.IF_NEEDED,
+        default=Restart.IF_NEEDED,
         description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), "
         "if-needed (the kubelet, unless it already sees the restored data), or none. "
         "Default: if-needed, or services with kublr, or pods without a revision bump.",
     )
     max_failures: WholeNumber = Field(
-        0,
+        default=0,
         ge=0,
         description="Number of failed workers to tolerate. If more fail, no further batch starts. "
         "Default: 0, or 1 per 50 workers if their pods keep running.",
     )
-    ready_timeout_s: Seconds = Field(600, description="Seconds that a worker may take to become Ready again.")
+    ready_timeout_s: Seconds = Field(default=600, description="Seconds that a worker may take to become Ready again.")
 
     def batch_size(self, workers: int) -> int:
         """Return the batch size for this number of workers. A percentage is rounded down, but never below 1."""
@@ -209,18 +218,19 @@ class PodPolicy(Frozen):
     """How pods are stopped, and how long a run waits for them."""
 
     grace_limit_s: Seconds = Field(
-        600, description="Seconds after which a stopping pod is killed, even if its grace period is longer."
+        default=600, description="Seconds after which a stopping pod is killed, even if its grace period is longer."
     )
     ready_timeout_s: Seconds = Field(
-        120, description="Seconds to wait for the pods of restarted workers, before the next batch starts anyway."
+        default=120,
+        description="Seconds to wait for the pods of restarted workers, before the next batch starts anyway.",
     )
     park: Boolean = Field(
-        True,
+        default=True,
         description="Whether a restored pod is parked (kept Pending) until its replacement pod has terminated. "
         "If false, replacement pods stop during the outage.",
     )
     stop_for_volumes: Boolean = Field(
-        False,
+        default=False,
         description="Whether every pod with a persistent volume stops before the volumes are restored. "
         "Default: true with a pause or a hook.",
     )
@@ -236,11 +246,12 @@ class VolumesHook(Frozen):
         description="laptop: once, on the laptop. masters: on every master at the same time, as root."
     )
     undo: Argv | None = Field(
-        None, description="Program that undoes the hook in an abort or a rollback. Default: you are asked to undo it."
+        default=None,
+        description="Program that undoes the hook in an abort or a rollback. Default: you are asked to undo it.",
     )
-    timeout_s: Seconds = Field(3600, description="Seconds after which the hook or its undo is killed.")
+    timeout_s: Seconds = Field(default=3600, description="Seconds after which the hook or its undo is killed.")
     rerunnable: Boolean = Field(
-        False, description="Whether the hook or its undo may run again if its result is unknown."
+        default=False, description="Whether the hook or its undo may run again if its result is unknown."
     )
 
 
@@ -261,24 +272,25 @@ class Policies(Frozen):
         Annotated[Volumes, Tag("[word]")] | Annotated[VolumesHook, Tag("[hook]")],
         Discriminator(_volumes_kind),
         BeforeValidator(_none_if_empty),
-    ] = Field(Volumes.NONE, description="What to do with persistent volumes: pause, none, or a hook.")
+    ] = Field(default=Volumes.NONE, description="What to do with persistent volumes: pause, none, or a hook.")
     stop_timeout: Seconds = Field(
-        3, description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL."
+        default=3,
+        description="Seconds after which a hanging API server or controller gets SIGTERM again, then SIGKILL.",
     )
     workers: WorkerPolicy = Field(default_factory=WorkerPolicy, description="How to restart the workers.")
     pods: PodPolicy = Field(default_factory=PodPolicy, description="How to stop pods, and wait for them.")
     late_master: LateMaster = Field(
-        LateMaster.WAIT,
+        default=LateMaster.WAIT,
         description="What the manual strategy does if a master is unreachable during the outage: wait for it, or "
         "continue if the others form a quorum. `resume` restores that master later.",
     )
     notify: Argv | None = Field(
-        None,
+        default=None,
         description="Program on your laptop that runs after each attempt of a run. ORCHESTRATOR_REPORT is the "
         "path of the report (JSON).",
     )
     bump_revision: Bump = Field(
-        "auto",
+        default="auto",
         description="How much a restore raises the revision, so that clients relist: a number, or off. "
         "auto: 1000000000, or past an earlier bump.",
     )
@@ -295,8 +307,8 @@ class InventoryDocument(Frozen):
     policies: Policies = Field(default_factory=Policies, description="Decisions that a run needs.")
     defaults: Settings = Field(default_factory=Settings, description="Settings for all hosts.")
     masters: Group = Field(description="Every host with an etcd member.")
-    workers: Group | None = Field(None, description="The other nodes of the cluster.")
-    bastions: Group | None = Field(None, description="Hosts to connect through (SSH jump hosts).")
+    workers: Group | None = Field(default=None, description="The other nodes of the cluster.")
+    bastions: Group | None = Field(default=None, description="Hosts to connect through (SSH jump hosts).")
     api_servers: Group | None = Field(
-        None, description="Hosts with an API server but no etcd member. Not allowed with kublr."
+        default=None, description="Hosts with an API server but no etcd member. Not allowed with kublr."
     )

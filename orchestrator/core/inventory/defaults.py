@@ -3,7 +3,7 @@
 A default never counts as set by the operator, so a command that knows more about the cluster may replace it.
 """
 
-from typing import cast
+from copy import replace
 
 from orchestrator.core.inventory.declared import Policies, Restart, Volumes, WorkerPolicy
 from orchestrator.frozen import Frozen
@@ -16,7 +16,7 @@ def with_defaults[Policy: Frozen](policy: Policy, **defaults: object) -> Policy:
     """Return the policy with these values for the keys that the operator has not set."""
     declared = policy.model_fields_set
     values = dict(policy) | {key: value for key, value in defaults.items() if key not in declared}
-    return cast(Policy, type(policy).model_construct(set(declared), **values))
+    return type(policy).model_construct(set(declared), **values)
 
 
 def default_restart(distribution: str) -> Restart:
@@ -44,4 +44,4 @@ def complete_policies(policies: Policies, distribution: str) -> Policies:
     workers = with_defaults(policies.workers, restart=default_restart(distribution))
     # Pods must not write to a volume while it is restored.
     pods = with_defaults(policies.pods, stop_for_volumes=policies.volumes is not Volumes.NONE)
-    return policies.model_copy(update={"workers": workers, "pods": pods})
+    return replace(policies, workers=workers, pods=pods)

@@ -18,15 +18,17 @@ class BackupPolicy(Frozen):
     """Where a cluster's backups are stored, and how `fleet backup` takes them."""
 
     backups: SingleLine | None = Field(
-        None,
+        default=None,
         description="Location of the backups: a directory, sftp:// or s3://. Default: the directories of the "
         "scheduled backups on the masters.",
     )
-    keep: WholeNumber | None = Field(None, ge=1, description="Number of backups of each cluster to keep. Default: all.")
-    compress: Literal["zstd", "gzip"] | None = Field(None, description="Compression of new backups.")
-    encrypt_to: SingleLines = Field((), description="Public keys (age or SSH) that can decrypt new backups.")
+    keep: WholeNumber | None = Field(
+        default=None, ge=1, description="Number of backups of each cluster to keep. Default: all."
+    )
+    compress: Literal["zstd", "gzip"] | None = Field(default=None, description="Compression of new backups.")
+    encrypt_to: SingleLines = Field(default=(), description="Public keys (age or SSH) that can decrypt new backups.")
     max_age: Seconds = Field(
-        86400, description="Age at which `fleet status` reports the newest backup as too old. Default: 1d."
+        default=86400, description="Age at which `fleet status` reports the newest backup as too old. Default: 1d."
     )
 
 
@@ -38,7 +40,7 @@ class ClusterGroup(BackupPolicy):
     )
     labels: dict[Name, Name] = Field(default_factory=dict, description="Labels for selecting clusters with `--label`.")
     zone: Name = Field(
-        "", description="With `--scheduler`: the Dask resource of workers that can reach these clusters."
+        default="", description="With `--scheduler`: the Dask resource of workers that can reach these clusters."
     )
 
 

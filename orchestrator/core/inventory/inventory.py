@@ -6,9 +6,10 @@ default. No field holds a password, so an inventory, and any plan that contains 
 """
 
 from collections.abc import Collection, Mapping
+from copy import replace
 from enum import StrEnum
 from functools import cached_property
-from typing import Any, Literal, Self
+from typing import Any, Literal, Self, override
 
 from orchestrator.core.inventory.declared import Policies, Restart, Settings, WorkerPolicy
 from orchestrator.core.inventory.defaults import one_at_a_time
@@ -92,6 +93,7 @@ class Inventory(Frozen):
     def _by_role(self) -> Mapping[Role, tuple[Host, ...]]:
         return {role: tuple(host for host in self.hosts if host.role is role) for role in Role}
 
+    @override
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Return a copy without the cached indexes, because the copy may have other hosts."""
         inventory = super().model_copy(update=update, deep=deep)
@@ -132,13 +134,13 @@ class Inventory(Frozen):
         """The workers that are skipped without `--without`."""
         return tuple(host for role in PASSED_OVER_ROLES for host in self.hosts_with_role(role))
 
-    def pass_over(self, roles: Mapping[str, Role]) -> Self:
+    def pass_over(self, roles: Mapping[str, Role]) -> Inventory:
         """Return a copy in which these workers have these roles, and are no longer contacted."""
         hosts = dict(self._by_name)
         for name, role in roles.items():
             node = _NO_NODE if role is Role.STRANGER else hosts[name].node
-            hosts[name] = hosts[name].model_copy(update={"role": role, "node": node})
-        return self.model_copy(update={"hosts": tuple(hosts.values())})
+            hosts[name] = replace(hosts[name], role=role, node=node)
+        return replace(self, hosts=tuple(hosts.values()))
 
     def is_majority(self, count: int) -> bool:
         """Return whether this many masters form a quorum of the original cluster, including its lost masters."""
@@ -149,7 +151,7 @@ class Inventory(Frozen):
         """Whether the remaining masters are too few for a quorum of the original cluster."""
         return not self.is_majority(len(self.masters))
 
-    def leave_out(self, names: Collection[str]) -> Self:
+    def leave_out(self, names: Collection[str]) -> Inventory:
         """Return a copy in which the named hosts are lost: masters become `left-out`, and workers `skipped`.
 
         Raises UsageError for a host of any other role.
@@ -159,12 +161,11 @@ class Inventory(Frozen):
                 raise UsageError(f"{name} is neither a master nor a worker: only those can be excluded")
         lost = set(names)
         hosts = tuple(
-            host.model_copy(update={"role": _ROLE_WHEN_EXCLUDED[host.role]}) if host.name in lost else host
-            for host in self.hosts
+            replace(host, role=_ROLE_WHEN_EXCLUDED[host.role]) if host.name in lost else host for host in self.hosts
         )
-        return self.model_copy(update={"hosts": hosts})
+        return replace(self, hosts=hosts)
 
-    def without_members(self, names: Collection[str]) -> Self:
+    def without_members(self, names: Collection[str]) -> Inventory:
         """Return a copy in which these etcd members are marked as gone.
 
         Raises UsageError for the name of a host in the inventory, which must be excluded with ``leave_out`` instead.
@@ -172,20 +173,20 @@ class Inventory(Frozen):
         for name in names:
             if name in self._by_name:
                 raise UsageError(f"{name} is a host of the inventory: exclude a lost master with --without {name}")
-        return self.model_copy(update={"gone": tuple(names)})
+        return replace(self, gone=tuple(names))
 
     @property
     def workers(self) -> tuple[Host, ...]:
         """The nodes to restart after the restore."""
         return self.hosts_with_role(Role.WORKER)
 
-    def with_restart(self, restart: Restart) -> Self:
+    def with_restart(self, restart: Restart) -> Inventory:
         """Return a copy whose policy for restarting the workers is ``restart``."""
-        workers = self.policies.workers.model_copy(update={"restart": restart})
+        workers = replace(self.policies.workers, restart=restart)
         return self.with_worker_policy(workers if restart.is_kubelet_only else one_at_a_time(workers))
 
-    def with_worker_policy(self, workers: WorkerPolicy) -> Self:
-        return self.model_copy(update={"policies": self.policies.model_copy(update={"workers": workers})})
+    def with_worker_policy(self, workers: WorkerPolicy) -> Inventory:
+        return replace(self, policies=replace(self.policies, workers=workers))
 
     @property
     def bastions(self) -> tuple[Host, ...]:

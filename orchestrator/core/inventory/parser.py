@@ -7,6 +7,7 @@ the wrong type, because the pydantic models report those.
 
 import ipaddress
 from collections.abc import Collection, Iterator, Mapping
+from copy import replace
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -124,7 +125,7 @@ def _resolve_host(entry: _HostEntry, units: Mapping[str, str]) -> Host:
     if "runtime" in declared:  # the runtime is recognized by its bare name
         declared["runtime"] = host.units.runtime.removesuffix(".service")
     # Only what the operator wrote counts as set: a detected value may replace a default without a warning.
-    return host.model_copy(update={"units": Units.model_construct(set(declared), **{**units, **declared})})
+    return replace(host, units=Units.model_construct(set(declared), **{**units, **declared}))
 
 
 def _model_faults(document: MarkedDocument, distributions: Collection[str]) -> Iterator[Fault]:

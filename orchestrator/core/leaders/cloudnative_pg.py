@@ -5,6 +5,7 @@ checking which of them is ahead (internal/management/controller/instance_startup
 """
 
 from collections.abc import Iterator
+from typing import override
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
@@ -41,6 +42,7 @@ class CloudNativePG(PostgresSystem):
     name = SystemName.CLOUDNATIVE_PG
     recreates_pod_during_delay = False  # ErrWaitingOnFailOverDelay ends the reconciliation (cluster_controller.go)
 
+    @override
     def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         for name in store.names(_KIND):
             with failures.examining(f"{self.name} {name}"):
@@ -49,6 +51,7 @@ class CloudNativePG(PostgresSystem):
                 workload = f"Cluster/{name.partition('/')[2]}"
                 yield Leader(system=self.name, kind=_KIND, name=name, instances=instances, workloads=(workload,))
 
+    @override
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
         cluster = store.get(_KIND, leader.name)
         if cluster is None:
@@ -71,6 +74,7 @@ class CloudNativePG(PostgresSystem):
             identity={"UID": plain and plain.metadata.uid, "major version": status.pgDataImageInfo.majorVersion},
         )
 
+    @override
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
         status = {"currentPrimary": leader.actual, "targetPrimary": leader.actual, "timelineID": record.timeline}
         yield patch_write(WriteKind.KEEP_LEADER, _KIND, leader.name, {"status": status})
@@ -83,19 +87,23 @@ class CloudNativePG(PostgresSystem):
             if pod in snapshot.names("Pod"):
                 yield patch_write(WriteKind.KEEP_LEADER, "PodMetadata", pod, {"metadata": {"labels": labels}})
 
+    @override
     def delay_failover(self, leader: Leader) -> ProtectiveWrite:
         patch = {"spec": {"failoverDelay": FAILOVER_DELAY_S}, "status": {"currentPrimaryFailingSinceTimestamp": None}}
         return patch_write(WriteKind.DELAY_FAILOVER, _KIND, leader.name, patch)
 
+    @override
     def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
         metadata = {"annotations": {FENCE_ANNOTATION: ALL_INSTANCES, _OUR_FENCE: "true"}}
         patch = {"metadata": metadata, "status": {"targetPrimary": _NO_TARGET}}
         yield patch_write(WriteKind.FENCE_DATABASE, _KIND, leader.name, patch)
 
+    @override
     def compare_advice(self, leader: Leader) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the primary, or else the highest location"
         return rule, _in_each_instance(leader, _POSITION_SCRIPT, on_failure="true")  # an instance may be lost
 
+    @override
     def promote_command(self, leader: Leader, instance: str) -> str:
         status = canonical_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
         others = canonical_text([name for name in leader.instances if name != instance])

@@ -7,7 +7,8 @@ PostgreSQL's timelines reveal that, because every promotion starts a higher time
 import re
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
@@ -210,15 +211,15 @@ def compare_leader(leader: Leader, restored: LeaderRecord | None, evidence: Lead
     else:
         actual = _leader_on_hosts(live or restored, servers, restored.timeline)
     newest = live or restored
-    changes = {
-        "state": _state(restored, live, actual, evidence.timeline_of(leader)),
-        "restored": restored.leader or None,
-        "recorded": live.leader if live else None,
-        "actual": actual,
-        "is_standby": newest.is_standby,
-        "system_id": newest.system_id or None,
-    }
-    return leader.model_copy(update=changes)
+    return replace(
+        leader,
+        state=_state(restored, live, actual, evidence.timeline_of(leader)),
+        restored=restored.leader or None,
+        recorded=live.leader if live else None,
+        actual=actual,
+        is_standby=newest.is_standby,
+        system_id=newest.system_id or None,
+    )
 
 
 def _state(restored: LeaderRecord, live: LeaderRecord | None, actual: str | None, timeline: int) -> LeaderState:

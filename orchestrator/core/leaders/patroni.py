@@ -8,6 +8,7 @@ WAL positions without their timelines (ha.py).
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from typing import override
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
@@ -33,6 +34,7 @@ def lock_name(kind: str, scope: str) -> str:
 class Patroni(PostgresSystem):
     name = SystemName.PATRONI
 
+    @override
     def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         # After a move from Endpoints to ConfigMaps both exist, but only one lock is renewed.
         oldest_first = sorted(_find_scopes(store), key=lambda found: _renewed_at(store, *found[:2]))
@@ -47,9 +49,11 @@ class Patroni(PostgresSystem):
                 instances = tuple(sorted(members))
                 yield Leader(system=self.name, kind=kind, name=scope, instances=instances, workloads=tuple(workloads))
 
+    @override
     def record_names(self, leader: Leader) -> tuple[str, ...]:
         return lock_name(leader.kind, leader.name), f"{leader.name}-config", f"{leader.name}-sync"
 
+    @override
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
         lock, config, sync = (_annotations(store, leader.kind, name) for name in self.record_names(leader))
         if lock is None or config is None:
@@ -67,14 +71,17 @@ class Patroni(PostgresSystem):
             system_id=config.get("initialize", ""),
         )
 
+    @override
     def keep(self, snapshot: OutlineStore, leader: Leader, record: LeaderRecord) -> Iterator[ProtectiveWrite]:
         return _hand_lock_over(WriteKind.KEEP_LEADER, snapshot, leader, {"leader": leader.actual}, record.synchronous)
 
+    @override
     def delay_failover(self, leader: Leader) -> ProtectiveWrite:
         # The leader writes its usual TTL again when it renews the lock.
         lock = lock_name(leader.kind, leader.name)
         return _annotate(WriteKind.DELAY_FAILOVER, leader.kind, lock, {"ttl": str(FAILOVER_DELAY_S)})
 
+    @override
     def fence(self, snapshot: OutlineStore, leader: Leader) -> Iterator[ProtectiveWrite]:
         lock = {"leader": FENCE_HOLDER, "ttl": str(_FENCE_TTL_S)}
         yield from _hand_lock_over(WriteKind.FENCE_DATABASE, snapshot, leader, lock, None)
@@ -83,12 +90,14 @@ class Patroni(PostgresSystem):
             pod = f"{leader.namespace}/{instance}"
             yield _annotate(WriteKind.FENCE_DATABASE, "Pod", pod, {"status": '{"state":"unknown"}'})
 
+    @override
     def compare_advice(self, leader: Leader) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the highest xlog_location"
         columns = "custom-columns=POD:.metadata.name,POSITION:.metadata.annotations.status"
         pods = [f"pod/{instance}" for instance in leader.instances]
         return rule, shell_line(("kubectl", "-n", leader.namespace, "get", *pods, "-o", columns))
 
+    @override
     def promote_command(self, leader: Leader, instance: str) -> str:
         lock = f"{RESOURCES[leader.kind]}/{lock_name(leader.kind, leader.short_name)}"
         return shell_line(("kubectl", "-n", leader.namespace, "annotate", "--overwrite", lock, f"leader={instance}"))

@@ -1,7 +1,8 @@
 """Decide what a restore does about each leader, and whether it may run."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import ApplicationForecast
@@ -81,7 +82,7 @@ class LeaderPlanner:
                     failures.lines.append(f"cannot protect {leader.subject}, because {reason}; {risk}")
             decided.append(leader)
         applications = with_leaders(forecast.applications, decided)
-        applications = applications.model_copy(update={"unknown": (*applications.unknown, *failures.lines)})
+        applications = replace(applications, unknown=(*applications.unknown, *failures.lines))
         errors = (*forecast.errors, *failures.errors.values())
         return replace(forecast, applications=applications, writes=(*writes, *forecast.writes), errors=errors)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from typing import override
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.leaders.cloudnative_pg import CloudNativePG
@@ -30,6 +31,7 @@ class _ComparedSystem(System):
     name_suffix: str = ""
     workload_kind: str = ""
 
+    @override
     def find(self, store: OutlineStore, failures: ForecastFailures) -> Iterator[Leader]:
         for name in store.names(self.kind):
             with failures.examining(f"{self.name} {name}"):
@@ -40,6 +42,7 @@ class _ComparedSystem(System):
                 if outline is None or self.leader_of(outline) is not None:
                     yield Leader(system=self.name, kind=self.kind, name=name, workloads=workloads)
 
+    @override
     def read(self, store: OutlineStore, leader: Leader) -> LeaderRecord | None:
         outline = store.get(self.kind, leader.name)
         return LeaderRecord(self.leader_of(outline) or "") if outline else None

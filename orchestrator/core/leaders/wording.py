@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.leaders.cloudnative_pg import reset_delay_command
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, PostgresSystem
@@ -59,14 +60,14 @@ def _describe_state(leader: Leader) -> str:
 
 def with_leaders(applications: Applications, leaders: Sequence[Leader], *, is_rollback: bool = False) -> Applications:
     effects = (*leader_effects(leaders, is_rollback=is_rollback), *applications.effects)
-    return applications.model_copy(update={"leaders": tuple(leaders), "effects": effects})
+    return replace(applications, leaders=tuple(leaders), effects=effects)
 
 
 def with_unedited_leaders(rollback: Applications, leaders: Sequence[Leader]) -> Applications:
     """Replace the leaders of a plain rollback, which cannot delay a failover."""
     others = tuple(effect for effect in rollback.effects if effect.kind not in EFFECT_KINDS.values())
-    undelayed = [leader.model_copy(update={"old_failover_delay_s": None, "must_restart": False}) for leader in leaders]
-    return with_leaders(rollback.model_copy(update={"effects": others}), undelayed, is_rollback=True)
+    undelayed = [replace(leader, old_failover_delay_s=None, must_restart=False) for leader in leaders]
+    return with_leaders(replace(rollback, effects=others), undelayed, is_rollback=True)
 
 
 def leader_effects(leaders: Sequence[Leader], *, is_rollback: bool = False) -> list[Effect]:

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from orchestrator.core.model.outcome import Command
-from orchestrator.core.model.script_header import bind_values
+from orchestrator.core.model.script_header import ScriptValues, bind_values
 from orchestrator.frozen import Frozen
 
 
@@ -36,7 +36,7 @@ class Script(Frozen):
 
     kind: Literal["script"] = "script"
     file: str
-    values: dict[str, str | tuple[str, ...]] = Field(default_factory=dict)
+    values: ScriptValues = Field(default_factory=dict)
     question: str = ""
     timeout_s: float = 60.0
     leaves_daemon: bool = False

@@ -1,6 +1,7 @@
 """Findings, which are the results of preflight checks, and their constructors."""
 
 from collections.abc import Iterable, Sequence
+from copy import replace
 from enum import StrEnum
 
 from orchestrator.core.model.check_name import Check
@@ -54,7 +55,7 @@ def warn(name: Check, host: str, what: str, remedy: str) -> Finding:
 
 def unchecked(name: Check, host: str, what: str, remedy: str) -> Finding:
     """Return a warning that a check could not run. ``what`` says what is unknown and why."""
-    return warn(name, host, f"not checked: {what}", remedy).model_copy(update={"checked": False})
+    return replace(warn(name, host, f"not checked: {what}", remedy), checked=False)
 
 
 def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
@@ -69,7 +70,7 @@ def apply_overrides(finding: Finding, overrides: frozenset[str]) -> Finding:
     if finding.severity is Severity.BLOCK and finding.can_override and finding.name in overrides:
         remedy = remedy_without_override(finding)
         what = f"overridden: {finding.what}"
-        return finding.model_copy(update={"severity": Severity.WARN, "what": what, "remedy": remedy})
+        return replace(finding, severity=Severity.WARN, what=what, remedy=remedy)
     return finding
 
 

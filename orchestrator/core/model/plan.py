@@ -5,10 +5,11 @@ Values that are stored in files are frozen pydantic models. Values that exist on
 
 import hashlib
 from collections.abc import Mapping
+from copy import replace
 from enum import StrEnum
 from functools import cached_property
 from posixpath import dirname
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, Self, override
 
 from pydantic import Field, GetCoreSchemaHandler
 from pydantic_core import CoreSchema, core_schema
@@ -521,6 +522,7 @@ class Plan(Frozen):
         vars(plan)["text"] = text
         return plan
 
+    @override
     def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
         """Return a copy without the stored bytes, because those bytes would not describe a changed plan."""
         plan = super().model_copy(update=update, deep=deep)
@@ -708,7 +710,7 @@ class Plan(Frozen):
     def _with_host_volumes(self, script: Script) -> Script:
         if script.values.get("host_volumes") != ALL_HOST_VOLUMES:
             return script
-        return script.model_copy(update={"values": script.values | {"host_volumes": self.host_volumes}})
+        return replace(script, values={**script.values, "host_volumes": self.host_volumes})
 
     def _hook_argv(self, hook: Hook) -> tuple[str, ...]:
         """Return the command line of a hook on a master. A hook reads the same keys in a cluster of any size."""

@@ -1,5 +1,6 @@
 """What a plan records about `--with-secrets`. It is enough to undo the run without the archive or its key."""
 
+from copy import replace
 from enum import StrEnum
 
 from pydantic import Field
@@ -114,4 +115,4 @@ def after_move(snapshot: SnapshotFacts, move: Move | None) -> SnapshotFacts:
         return snapshot
     nodes = {*snapshot.nodes, *(successor.node for successor in move.successors)}
     api_servers = tuple(address for address in snapshot.api_servers if address not in move.heirs)
-    return snapshot.model_copy(update={"members": (), "nodes": tuple(sorted(nodes)), "api_servers": api_servers})
+    return replace(snapshot, members=(), nodes=tuple(sorted(nodes)), api_servers=api_servers)

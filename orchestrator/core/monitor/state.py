@@ -145,6 +145,6 @@ class BackupState:
             name=name,
             last=schedule.last,
             verification=schedule.verification,
-            wal=schedule.archiver and evaluate_archive(schedule.archiver, host, self.listings, self.facts),
+            wal=evaluate_archive(schedule.archiver, host, self.listings, self.facts) if schedule.archiver else None,
             upload=schedule.upload,
         )

@@ -8,6 +8,7 @@ Source: the vendor's page "Aided restoration of a snapshot".
 """
 
 from collections.abc import Iterable
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -71,7 +72,7 @@ class AidedStrategy:
         """Yield the steps that copy the snapshot again if the master's copy is damaged, and schedule the restore."""
         title = "copy the snapshot again, if the copy is damaged"
         recopy = push_step(StepName.COMMIT_MEND, master, self.snapshot, title, self.origin)
-        yield recopy.model_copy(update={"done_if": probe_one(master, self.staged_query(master)), "repairs": True})
+        yield replace(recopy, done_if=probe_one(master, self.staged_query(master)), repairs=True)
         yield Step(
             id=f"{StepName.COMMIT_SCHEDULE}/{master.name}",
             host=master.name,

@@ -17,6 +17,7 @@ final check of the commit phase, which puts the restored data in place, has conf
 """
 
 from collections.abc import Sequence
+from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CONTROLLERS, ControlPlaneComponent
@@ -55,14 +56,14 @@ def mark_quorum_phases(
     changes_only_etcd = not has_volumes and not swaps_manifests
     can_start_early = has_bump and changes_only_etcd and _are_self_contained(inventory, masters)
     names = (*_STOP_TO_COMMIT_PHASES, *_START_PHASES) if can_start_early else _START_PHASES
-    marked = [phase.model_copy(update={"by_quorum": phase.name in names}) for phase in phases]
+    marked = [replace(phase, by_quorum=phase.name in names) for phase in phases]
     if inventory.policies.late_master is LateMaster.WAIT:
         return tuple(marked)
     note = (
         "from here on, a quorum can continue without a late master, and `resume` restores it later; "
         f"{balancer_advice(marked)}"
     )
-    return tuple(phase.model_copy(update={"note": note}) if phase.name is names[0] else phase for phase in marked)
+    return tuple(replace(phase, note=note) if phase.name is names[0] else phase for phase in marked)
 
 
 def _are_self_contained(inventory: Inventory, masters: Sequence[Master]) -> bool:

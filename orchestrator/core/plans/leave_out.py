@@ -11,6 +11,7 @@ If too few masters remain for a quorum, the run can only be undone. A new run th
 """
 
 from collections.abc import Collection, Sequence
+from copy import replace
 
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.frozen_text import LEFT_OUT_WARNINGS
@@ -77,32 +78,29 @@ def drop_waits_without_quorum(kind: PlanKind, inventory: Inventory, phases: tupl
 def without_quorum_wait(phase: Phase) -> Phase:
     note = "too few masters are left for a quorum: "
     if phase.name is PhaseName.WORKERS:
-        return phase.model_copy(
-            update={"steps": (), "barrier": None, "note": f"{note}the workers will not be restarted"}
-        )
+        return replace(phase, steps=(), barrier=None, note=f"{note}the workers will not be restarted")
     waits = phase.barrier and (phase.name is PhaseName.API or phase.barrier.judge is Evaluator.EQUAL)
     if not waits:
         return phase
     steps = tuple(step for step in phase.steps if step.name not in (StepName.API_WAIT, StepName.API_PAUSE))
     pod_steps = tuple(step for step in phase.pod_steps if step.name not in RELIST_STEPS)
-    changes = {"steps": steps, "pod_steps": pod_steps, "barrier": None, "note": f"{note}the run will not wait for one"}
-    return phase.model_copy(update=changes)
+    return replace(phase, steps=steps, pod_steps=pod_steps, barrier=None, note=f"{note}the run will not wait for one")
 
 
 def _reduce_phase(phase: Phase, gone: Collection[str], masters: Sequence[str]) -> Phase:
     if phase.name is PhaseName.SAFEGUARD and any(_needs_any(step, gone) for step in phase.steps):
         # The host with the safety snapshot or its copy is lost. Drop all steps; files already written stay.
         note = "not completed: a master was lost during this phase"
-        return phase.model_copy(update={"steps": (), "barrier": None, "note": note})
+        return replace(phase, steps=(), barrier=None, note=note)
     steps = [_reduce_step(step, gone, masters) for step in phase.steps]
-    changes = {
-        "steps": tuple(filter(None, steps)),
-        "pod_steps": tuple(step for step in phase.pod_steps if step.host not in gone),
-        "queries": tuple(query for query in phase.queries if query.host not in gone),
-        "requires": _reduce_probe(phase.requires, gone),
-        "barrier": _reduce_probe(phase.barrier, gone),
-    }
-    return phase.model_copy(update=changes)
+    return replace(
+        phase,
+        steps=tuple(filter(None, steps)),
+        pod_steps=tuple(step for step in phase.pod_steps if step.host not in gone),
+        queries=tuple(query for query in phase.queries if query.host not in gone),
+        requires=_reduce_probe(phase.requires, gone),
+        barrier=_reduce_probe(phase.barrier, gone),
+    )
 
 
 def _needs_any(step: Step, hosts: Collection[str]) -> bool:
@@ -117,13 +115,11 @@ def _reduce_step(step: Step, gone: Collection[str], masters: Sequence[str]) -> S
     if step.host in gone:
         # A pause or a hook on the laptop uses its master only to record its result, so any other master will do.
         return _move_to_host(step, masters[0]) if isinstance(step.act, Pause | LocalHook) else None
-    return step.model_copy(
-        update={"requires": _reduce_probe(step.requires, gone), "done_if": _reduce_probe(step.done_if, gone)},
-    )
+    return replace(step, requires=_reduce_probe(step.requires, gone), done_if=_reduce_probe(step.done_if, gone))
 
 
 def _move_to_host(step: Step, host: str) -> Step:
-    return step.model_copy(update={"id": f"{step.name}/{host}", "host": host})
+    return replace(step, id=f"{step.name}/{host}", host=host)
 
 
 def _reduce_probe(probe: Probe | None, gone: Collection[str]) -> Probe | None:

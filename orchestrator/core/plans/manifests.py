@@ -5,7 +5,7 @@ ordinary steps that move them back start the other version.
 """
 
 from collections.abc import Sequence
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.hosts.distro import manifests_aside
 from orchestrator.core.model.plan import Phase, Push, Query, Step
@@ -48,7 +48,7 @@ def with_old_manifests(commit: Phase, hosts: Sequence[RunHost], changes: Sequenc
     for host in hosts:
         values = {"prefix": host.staged_manifest_prefix, "aside": manifests_aside(host.host, host.run)}
         commit = _with_swap(commit, host, _changes_on(host, changes), values)
-    return commit.model_copy(update={"title": "move the restored data and the snapshot's manifests into place"})
+    return replace(commit, title="move the restored data and the snapshot's manifests into place")
 
 
 def with_returned_manifests(
@@ -65,7 +65,7 @@ def with_returned_manifests(
         else:
             values |= {"aside": manifests_aside(host.host, host.run)}
         commit = _with_swap(commit, host, _changes_on(host, returning), values)
-    return commit.model_copy(update={"title": "restore the data and the manifests from before the run"})
+    return replace(commit, title="restore the data and the manifests from before the run")
 
 
 def _with_swap(commit: Phase, host: RunHost, changes: Sequence[ManifestChange], values: ScriptValues) -> Phase:
@@ -82,8 +82,8 @@ def _with_swap(commit: Phase, host: RunHost, changes: Sequence[ManifestChange], 
         undo="restore the replaced files",
     )
     query = query_script("commit/is_swapped.sh", {**values, "files": files}, "the manifests match the etcd data")
-    barrier = commit.barrier.model_copy(update={"looks": (*commit.barrier.looks, Query(host=host.name, call=query))})
-    return commit.model_copy(update={"steps": (*commit.steps, step), "barrier": barrier})
+    barrier = replace(commit.barrier, looks=(*commit.barrier.looks, Query(host=host.name, call=query)))
+    return replace(commit, steps=(*commit.steps, step), barrier=barrier)
 
 
 def _changes_on(host: RunHost, changes: Sequence[ManifestChange]) -> list[ManifestChange]:

@@ -1,6 +1,7 @@
 """The parts of a plan that keep the workers out of the outage: the queries for parked pods and newer pods."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -34,9 +35,9 @@ def with_later_nodes(parking: Parking, placement: Placement | None, snapshot_rev
     if placement and placement.deferred_nodes:
         # The revisions of two histories cannot be compared.
         since = 0 if placement.is_after_restore else min(snapshot_revision, parking.revision)
-        return parking.model_copy(update={"nodes_since": since})
+        return replace(parking, nodes_since=since)
     if placement and parking.had_quorum:
-        return parking.model_copy(update={"nodes_since": parking.revision})
+        return replace(parking, nodes_since=parking.revision)
     return parking
 
 
@@ -74,9 +75,9 @@ class ParkingPlanner:
 
     def _amend(self, phase: Phase, parking: Parking) -> Phase:
         if phase.name is PhaseName.DOWN and (phase.pod_steps or parking.has_later_writes):
-            return phase.model_copy(update={"steps": (*self._record_steps(parking), *phase.steps)})
+            return replace(phase, steps=(*self._record_steps(parking), *phase.steps))
         if phase.name is PhaseName.API and parking.pods:
-            return phase.model_copy(update={"queries": (*self._release_queries(), *self._gone_queries(parking))})
+            return replace(phase, queries=(*self._release_queries(), *self._gone_queries(parking)))
         return phase
 
     def _record_steps(self, parking: Parking) -> Iterator[Step]:

@@ -13,6 +13,7 @@ needed (see `engine.pod_steps`). There, the host decides which of its pods are n
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -143,7 +144,7 @@ class PodStopPlanner:
             pod_step(StepName.API_WORKLOADS, host.name, title, self._hints.for_stop(host), self._limit_s)
             for host in hosts
         ]
-        return phase.model_copy(update={"steps": (*steps, *phase.steps)})
+        return replace(phase, steps=(*steps, *phase.steps))
 
     def _release_step(self, host: Host) -> Step:
         values = {"drop_ins": DROP_INS, **kubelet_login(host, self.facts_by_host), **self._hints.for_stop(host)}
@@ -179,7 +180,7 @@ class PodStopPlanner:
             return phase
         steps = tuple(_with_warning(step, warning) for step in phase.steps)
         note = f"{phase.note}. {warning}" if phase.note else warning
-        return phase.model_copy(update={"steps": steps, "note": note})
+        return replace(phase, steps=steps, note=note)
 
     def _describe_writers(self) -> str:
         """List the pods that keep writing to their volumes while the operator restores those volumes."""
@@ -237,15 +238,15 @@ def complete_parking(
     with_quorum = [member for member in members if member.has_quorum]
     witnesses = with_quorum or members
     revisions = [member.revision for member in witnesses if member.revision]
-    changes = {
-        "stopping": stopping,
-        "revision": min(revisions, default=0),
-        "had_quorum": bool(with_quorum),
-        "attachments": parking.attachments if with_quorum else None,
-        "pods_by_host": {host: uid_words(_running_uids(pods)) for host, pods in pod_listing.by_host.items()},
-        "sidecars": dict(pod_listing.sidecars),
-    }
-    return parking.model_copy(update=changes)
+    return replace(
+        parking,
+        stopping=stopping,
+        revision=min(revisions, default=0),
+        had_quorum=bool(with_quorum),
+        attachments=parking.attachments if with_quorum else None,
+        pods_by_host={host: uid_words(_running_uids(pods)) for host, pods in pod_listing.by_host.items()},
+        sidecars=dict(pod_listing.sidecars),
+    )
 
 
 def _running_uids(pods: Iterable[HostPod]) -> list[str]:
@@ -310,7 +311,7 @@ def with_kubelet_releases(phases: Sequence[Phase], releases: Iterable[Step]) -> 
     """Add the steps to the last phase that starts services, or else to the claim phase. A host gets only one."""
     last = [phase for phase in phases if phase.name in (PhaseName.CLAIM, PhaseName.START, PhaseName.API)][-1]
     by_id = {step.id: step for step in (*releases, *last.pod_steps)}
-    amended = last.model_copy(update={"pod_steps": tuple(by_id.values())})
+    amended = replace(last, pod_steps=tuple(by_id.values()))
     return tuple(amended if phase is last else phase for phase in phases)
 
 
@@ -342,5 +343,5 @@ def _names(pods: Iterable[HostPod]) -> list[str]:
 def _with_warning(step: Step, warning: str) -> Step:
     if not isinstance(step.act, Pause):
         return step
-    pause = step.act.model_copy(update={"question": f"{warning} {step.act.question}"})
-    return step.model_copy(update={"act": pause})
+    pause = replace(step.act, question=f"{warning} {step.act.question}")
+    return replace(step, act=pause)

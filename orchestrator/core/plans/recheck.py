@@ -1,6 +1,7 @@
 """What a plan needs for the check in `core.checks.stale_plan`."""
 
 from collections.abc import Mapping
+from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import client_values, peer_values
@@ -33,7 +34,7 @@ def with_recheck(plan: Plan, facts_by_host: Mapping[str, HostFacts], scripts: Ma
     baseline = Baseline(changes=tuple(sorted(changes, key=lambda change: (change.run, change.step))), data=data)
     queries = tuple(_recheck_query(host, facts_by_host[host.name]) for host in observed)
     phases = tuple(_with_queries(phase, queries) for phase in plan.phases)
-    return plan.model_copy(update={"baseline": baseline, "phases": phases, "files": scripts_used_by(phases, scripts)})
+    return replace(plan, baseline=baseline, phases=phases, files=scripts_used_by(phases, scripts))
 
 
 def _has_settled_data(plan: Plan, facts: HostFacts) -> bool:
@@ -56,7 +57,7 @@ def _recheck_query(host: Host, facts: HostFacts) -> Query:
 
 
 def _with_queries(phase: Phase, queries: tuple[Query, ...]) -> Phase:
-    return phase.model_copy(update={"queries": queries}) if phase.name is PhaseName.CLAIM else phase
+    return replace(phase, queries=queries) if phase.name is PhaseName.CLAIM else phase
 
 
 def recheck_queries(plan: Plan) -> tuple[Query, ...]:

@@ -16,6 +16,7 @@ fails, the workers phase reaches the same state.
 import math
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -58,7 +59,7 @@ class RelistPlanner:
         for master in paused:
             steps = tuple(self._with_pause(steps, master))
         queries = (*phase.queries, *map(_without_controllers, phase.barrier.looks))
-        return phase.model_copy(update={"steps": steps, "pod_steps": (*phase.pod_steps, *early), "queries": queries})
+        return replace(phase, steps=steps, pod_steps=(*phase.pod_steps, *early), queries=queries)
 
     @cached_property
     def _hints(self) -> PodHints:
@@ -194,7 +195,7 @@ class RelistPlanner:
         kubelet = f"{worker.units.kubelet}.service"
         ready = pods_ready_query(worker, self.facts_by_host, self.run, only=restored, kubelet=kubelet)
         wait_s = min(policy.ready_timeout_s, timeouts.RESTORED_PODS_S)
-        return step.model_copy(update={"awaits": Probe(looks=(ready,), wait_s=wait_s, poll_s=timeouts.PARKED_POLL_S)})
+        return replace(step, awaits=Probe(looks=(ready,), wait_s=wait_s, poll_s=timeouts.PARKED_POLL_S))
 
     def _proxy_steps(self, hosts: Sequence[Host]) -> Iterator[Step]:
         for host in hosts:
@@ -254,4 +255,4 @@ def _can_start(services: Sequence[ChangedService], nodes: Collection[str]) -> bo
 def _without_controllers(query: Query) -> Query:
     assert isinstance(query.call, Script)
     values = {name: value for name, value in query.call.values.items() if not name.startswith("controller_")}
-    return Query(host=query.host, call=query.call.model_copy(update={"values": values, "question": ""}))
+    return Query(host=query.host, call=replace(query.call, values=values, question=""))

@@ -293,7 +293,8 @@ class RestorePlanner:
     def _start_action(self, master: Master) -> Script:
         etcd = master.etcd
         start = self.distro.etcd.start_etcd(master.host, master.facts)
-        values = {"revision": str(self.strategy.expected.revision), "command": start.argv, **peer_values(etcd)}
+        revision = str(self.strategy.expected.revision)
+        values: dict[str, str | tuple[str, ...]] = {"revision": revision, "command": start.argv, **peer_values(etcd)}
         if not reports_hash_kv(master.facts.member.version):
             values |= {"member": etcd.member_path, **client_values(etcd)}
         return Script(file="start/services.sh", values=values, timeout_s=start.timeout_s, leaves_daemon=True)

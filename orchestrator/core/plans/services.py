@@ -1,6 +1,7 @@
 """The steps and queries that stop, hold and start the services of a host."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -180,7 +181,7 @@ class ServicePlanner:
 
     def _move_manifests_step(self, name: StepName, machine: Machine, title: str, action: Script) -> Step:
         step = call_step(name, machine, title, action)
-        return step.model_copy(update={"undo": "move them back"})
+        return replace(step, undo="move them back")
 
     @staticmethod
     def _kill_step(
@@ -291,13 +292,13 @@ def start_member_steps(start: Step, master: Master, return_manifest: Script | No
     kubelet needs a second or two before it reads manifests.
     """
     if return_manifest is None:
-        yield start.model_copy(update={"in_turn": True})
+        yield replace(start, in_turn=True)
         return
-    yield start.model_copy(update={"title": "start kubelet, without etcd's manifest", "done_if": None})
+    yield replace(start, title="start kubelet, without etcd's manifest", done_if=None)
     name = StepName.API_ADMIT if start.name == StepName.API_SERVICES else StepName.START_ADMIT
     title = f"move etcd's manifest back: {start.title}"
     step = call_step(name, master, title, return_manifest)
-    yield step.model_copy(update={"done_if": start.done_if, "in_turn": True})
+    yield replace(step, done_if=start.done_if, in_turn=True)
 
 
 def leader_wait_step(master: Master) -> Step:

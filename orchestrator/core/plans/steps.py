@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Callable, Iterable
+from copy import replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation
@@ -192,7 +193,7 @@ def call_step(name: str, master: Machine, title: str, action: Exec | Script) -> 
     If ``action`` is a script, its file is replaced by the script named after the step.
     """
     if isinstance(action, Script):
-        action = action.model_copy(update={"file": step_script(name)})
+        action = replace(action, file=step_script(name))
     return Step(id=f"{name}/{master.name}", host=master.name, title=title, act=action, rerunnable=True)
 
 

@@ -11,6 +11,7 @@ The old data that the earlier run set aside stays until the operator runs `finis
 """
 
 from collections.abc import Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Phase, Plan, Step
@@ -41,7 +42,7 @@ def with_take_over(
 
 def _run_lock_from(step: Step, run: str) -> Step:
     assert isinstance(step.act, Script)
-    return step.model_copy(update={"act": step.act.model_copy(update={"values": {**step.act.values, "undone": run}})})
+    return replace(step, act=replace(step.act, values={**step.act.values, "undone": run}))
 
 
 def _cancel_scheduled_restores(masters: Sequence[Master], run: str) -> Iterator[Step]:

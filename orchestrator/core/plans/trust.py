@@ -1,6 +1,7 @@
 """Decide whether the masters' plan and markers can be trusted, before a run is resumed or undone."""
 
 from collections.abc import Collection, Mapping, Sequence
+from copy import replace
 
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
@@ -54,8 +55,8 @@ def _comparable(plan: Plan) -> Plan:
     phases = []
     for phase in plan.phases:
         may_be_reduced = plan.inventory.left_out and phase.barrier is None
-        phases.append(phase.model_copy(update={"note": ""}) if may_be_reduced else phase)
-    return plan.model_copy(update={"lost": (), "format": 0, "phases": tuple(phases)})
+        phases.append(replace(phase, note="") if may_be_reduced else phase)
+    return replace(plan, lost=(), format=0, phases=tuple(phases))
 
 
 def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:

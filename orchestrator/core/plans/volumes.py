@@ -5,6 +5,7 @@ volumes in the same way.
 """
 
 from collections.abc import Sequence
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core.inventory.declared import HookPlace, Volumes, VolumesHook
@@ -139,7 +140,7 @@ def with_hook_masters(step: Step, masters: Sequence[str]) -> Step:
     if not isinstance(step.act, Hook | LocalHook):
         return step
     env = step.act.env | {MASTERS_ENV: " ".join(masters)}
-    return step.model_copy(update={"act": step.act.model_copy(update={"env": env})})
+    return replace(step, act=step.act.model_copy(update={"env": env}))
 
 
 def with_current_limits(planned: VolumesHook, current: Volumes | VolumesHook | None) -> VolumesHook:
@@ -161,17 +162,17 @@ def with_current_hook(plan: Plan, inventory: Inventory) -> Plan:
     phases = []
     for phase in plan.phases:
         steps = tuple(_with_limits(step, current) for step in phase.steps)
-        phases.append(phase.model_copy(update={"steps": steps}))
-    policies = plan.inventory.policies.model_copy(update={"volumes": current})
-    changed = plan.inventory.model_copy(update={"policies": policies})
-    return plan.model_copy(update={"phases": tuple(phases), "inventory": changed}).with_stored_bytes(plan.text)
+        phases.append(replace(phase, steps=steps))
+    policies = replace(plan.inventory.policies, volumes=current)
+    changed = replace(plan.inventory, policies=policies)
+    return replace(plan, phases=tuple(phases), inventory=changed).with_stored_bytes(plan.text)
 
 
 def _with_limits(step: Step, policy: VolumesHook) -> Step:
     if not isinstance(step.act, Hook | LocalHook):
         return step
     act = step.act.model_copy(update={"timeout_s": policy.timeout_s})
-    return step.model_copy(update={"act": act, "rerunnable": policy.rerunnable})
+    return replace(step, act=act, rerunnable=policy.rerunnable)
 
 
 def describe_changed_hook(plan: Plan, inventory: Inventory) -> str | None:
@@ -193,5 +194,5 @@ def with_volumes_settled(phases: Sequence[Phase], master: str, run: str) -> tupl
     settled = []
     for phase in phases:
         needs_pause = phase.name is PhaseName.VOLUMES and not phase.steps
-        settled.append(phase.model_copy(update={"steps": (pause,), "note": ""}) if needs_pause else phase)
+        settled.append(replace(phase, steps=(pause,), note="") if needs_pause else phase)
     return tuple(settled)

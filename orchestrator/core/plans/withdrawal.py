@@ -1,11 +1,13 @@
 """How a run whose plan is stale takes back what it has staged. The `unlock` of a `join` uses some of this too."""
 
 from collections.abc import Iterator
+from copy import replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import StepName
 
 
@@ -21,7 +23,7 @@ def withdrawal_actions(plan: Plan, host: Host) -> Iterator[tuple[str, Script]]:
     for step in plan.steps_named(StepName.STAGE_RESTORE):
         if step.host == host.name and isinstance(step.act, Script):
             paths = tuple(str(step.act.values[name]) for name in ("staged", "staged_wal") if step.act.values[name])
-            values = {"undone": plan.run, "paths": paths}
+            values: ScriptValues = {"undone": plan.run, "paths": paths}
             yield "attempt.unstage", Script(file="release/unstage.sh", values=values, timeout_s=timeouts.HASH_S)
     if revoke := revocations(plan).get(host.name):
         yield "attempt.revoke", revoke
@@ -34,7 +36,7 @@ def revocations(plan: Plan) -> dict[str, Script]:
     """Return the script that revokes the token, by host. If the API server is down, the token is left to expire."""
     scripts = {}
     for name, call in scripts_named(plan, StepName.START_REVOKE):
-        scripts[name] = call.model_copy(update={"values": {**call.values, "may_expire": "yes"}})
+        scripts[name] = replace(call, values={**call.values, "may_expire": "yes"})
     return scripts
 
 

@@ -6,6 +6,7 @@ does not               services or if-needed    as `init` writes them, unless th
 """
 
 from collections.abc import Collection
+from copy import replace
 
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.inventory.declared import Restart
@@ -47,8 +48,8 @@ def with_defaults_of(plan: Plan, inventory: Inventory, distro: Distro) -> Invent
     if is_newer(_FIRST_RELEASE_WITH_DEFAULTS, plan.tool_version):
         workers = one_at_a_time(with_defaults(inventory.policies.workers, restart=planned.workers.restart))
         pods = with_defaults(inventory.policies.pods, stop_for_volumes=False)
-        policies = inventory.policies.model_copy(update={"workers": workers, "pods": pods})
-        return inventory.model_copy(update={"policies": policies})
+        policies = replace(inventory.policies, workers=workers, pods=pods)
+        return replace(inventory, policies=policies)
     if plan.kind is PlanKind.WORKERS:
         return with_worker_defaults(inventory, distro, plan.host_keys, lowers_revision=False)
     if plan.restores_snapshot:

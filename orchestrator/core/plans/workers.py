@@ -17,6 +17,7 @@ which each worker records its restart, so no worker is restarted twice.
 """
 
 from collections.abc import Iterator, Mapping
+from copy import replace
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
@@ -174,7 +175,7 @@ class WorkerRestartPlanner:
     def with_api_probe(self, step: Step) -> Step:
         """Return the step with its precondition, which the plan of an earlier release lacks."""
         probe = step.requires or self._api_probe(self.inventory.host(step.host))
-        return step.model_copy(update={"requires": probe})
+        return replace(step, requires=probe)
 
     def _api_probe(self, host: Host) -> Probe:
         values = {"kubelet": f"{host.units.kubelet}.service", **kubelet_login(host, self.facts_by_host)}
@@ -333,8 +334,8 @@ def merge_workers(plan: Plan, current: Inventory) -> Inventory:
     current_workers = [host for host in current.hosts if host.role in _WORKER_ROLES]
     listed = {host.name: host for host in current_workers if host.name not in taken}
     dropped = [host for host in planned.workers if host.name not in listed] + list(planned.skipped)
-    workers = listed | {host.name: host.model_copy(update={"role": Role.SKIPPED}) for host in dropped}
-    merged = planned.model_copy(update={"hosts": (*others, *workers.values())})
+    workers = listed | {host.name: replace(host, role=Role.SKIPPED) for host in dropped}
+    merged = replace(planned, hosts=(*others, *workers.values()))
     return merged.with_worker_policy(current.policies.workers)
 
 
@@ -364,7 +365,7 @@ def replan_workers(
     ``scripts`` has the text of this release's host scripts, by file name.
     """
     if plan.leaves_no_quorum:
-        return plan.model_copy(update={"inventory": merged})
+        return replace(plan, inventory=merged)
     rewinds = plan.kind is PlanKind.ROLLBACK and not plan.bump
     inventory = with_rollback_restart(merged) if rewinds else merged
     is_stale = plan.restores_snapshot and not plan.bump
@@ -384,13 +385,12 @@ def replan_workers(
     for index, phase in enumerate(phases):
         if phase.name is PhaseName.WORKERS:
             on_masters = [planner.with_api_probe(step) for step in phase.steps if step.name == StepName.WORKERS_PODS]
-            phases[index] = restarts.model_copy(update={"steps": (*on_masters, *restarts.steps)})
+            phases[index] = replace(restarts, steps=(*on_masters, *restarts.steps))
         elif phase.name is PhaseName.DOWN:  # a worker that is no longer restarted is only released
             touched = {step.host for step in (*phase.steps, *restarts.steps)}
             pod_steps = tuple(step for step in phase.pod_steps if step.host in touched)
-            phases[index] = phase.model_copy(update={"pod_steps": pod_steps})
+            phases[index] = replace(phase, pod_steps=pod_steps)
     # The masters' steps keep their own scripts, which fit their values.
     files = plan.files | scripts_used_by((restarts,), scripts) | {_API_SCRIPT: scripts[_API_SCRIPT]}
-    estimate = plan.estimate.model_copy(update={"restart_s": estimate_restart_s(inventory, facts_by_host)})
-    changes = {"inventory": merged, "phases": tuple(phases), "files": files, "estimate": estimate}
-    return plan.model_copy(update=changes)
+    estimate = replace(plan.estimate, restart_s=estimate_restart_s(inventory, facts_by_host))
+    return replace(plan, inventory=merged, phases=tuple(phases), files=files, estimate=estimate)

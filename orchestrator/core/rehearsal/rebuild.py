@@ -1,7 +1,7 @@
 """A rehearsal's check of whether a backup and its secrets archive can rebuild the masters."""
 
 from collections.abc import Iterable
-from typing import Self
+from copy import replace
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding, sort_findings
@@ -24,6 +24,6 @@ class RebuildTrial(Frozen):
     same_addresses_only: str = ""
     findings: tuple[Finding, ...] = ()
 
-    def with_findings(self, findings: Iterable[Finding]) -> Self:
+    def with_findings(self, findings: Iterable[Finding]) -> RebuildTrial:
         unique = sort_findings(dict.fromkeys(findings))
-        return self.model_copy(update={"findings": unique, "is_possible": not blockers(unique)})
+        return replace(self, findings=unique, is_possible=not blockers(unique))

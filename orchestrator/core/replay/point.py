@@ -4,6 +4,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import override
 
 from orchestrator.core.times import TIME_EXAMPLES, parse_time
 from orchestrator.errors import UsageError
@@ -34,6 +35,7 @@ class BeforeDeletion:
     name: str
     namespace: str = ""
 
+    @override
     def __str__(self) -> str:
         return "before:" + "/".join(part for part in (self.resource, self.namespace, self.name) if part)
 

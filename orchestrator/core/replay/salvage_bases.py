@@ -5,6 +5,7 @@ import posixpath
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass
 from itertools import takewhile
+from typing import override
 
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.fact_blocks import parse_facts
@@ -32,6 +33,7 @@ class StoredDatabase:
     written_s: int
     size_bytes: int
 
+    @override
     def __str__(self) -> str:
         return f"{self.host}:{self.path}"
 
@@ -108,9 +110,11 @@ class SalvageReplay(Replay):
     mismatches: frozenset[str] = frozenset()
     has_unknown_entry = False
 
+    @override
     def is_quorum(self, members: Set[str]) -> bool:
         return bool(members)
 
+    @override
     def feed(self, entry: RaftEntry, owner: WalOwner) -> None:
         try:
             super().feed(entry, owner)

@@ -10,6 +10,7 @@ from base64 import b64decode
 from collections.abc import Callable, Iterable, Sequence, Set
 from dataclasses import dataclass, replace
 from enum import IntEnum
+from typing import override
 
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
@@ -67,6 +68,7 @@ class WalSource:
     images: tuple[str, ...] = ()
     begun_s: int = 0
 
+    @override
     def __str__(self) -> str:
         return f"{self.host}:{self.directory}" if self.host else self.directory
 

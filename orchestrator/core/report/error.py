@@ -29,7 +29,7 @@ class ErrorDocument(Document):
     error: str
     details: str
     next: str
-    log: str = Field("", description="The path of the command's debug log.")
+    log: str = Field(default="", description="The path of the command's debug log.")
     exit_code: int
     down: StillDown = Field(default_factory=dict)
 

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity
@@ -29,7 +30,7 @@ def group_findings(
     """
     identical: dict[Finding, list[Finding]] = {}
     for finding in _without_repeats(tuple(findings)):
-        identical.setdefault(finding.model_copy(update={"host": ""}), []).append(finding)
+        identical.setdefault(replace(finding, host=""), []).append(finding)
     by_check: dict[tuple[str, str], list[list[Finding]]] = {}
     for group in identical.values():
         by_check.setdefault((group[0].severity, group[0].name), []).append(group)
@@ -42,7 +43,7 @@ def group_findings(
             )
         if omitted := [*group for group in groups[len(shown) :]]:
             summary = f"the same on {join_names([finding.host for finding in omitted])}; {overflow_hint}"
-            yield f"{len(omitted):,} more", omitted[0].model_copy(update={"what": summary})
+            yield f"{len(omitted):,} more", replace(omitted[0], what=summary)
 
 
 def _without_repeats(findings: Sequence[Finding]) -> Sequence[Finding]:
@@ -70,7 +71,7 @@ def restore_warnings(blockers: Iterable[Finding]) -> Iterator[str]:
 
 def findings_footer(findings: Sequence[Finding], hosts: Sequence[str] = ()) -> str:
     """Return the closing line of a check, such as `1 blocker, 2 warnings; 4 of 5 hosts are fine.`."""
-    entries = {finding.model_copy(update={"host": ""}) for finding in findings}  # as `group_findings` merges them
+    entries = {replace(finding, host="") for finding in findings}  # as `group_findings` merges them
     counts = Counter(finding.severity for finding in entries if finding.checked)
     totals = f"{pluralize(counts[Severity.BLOCK], 'blocker')}, {pluralize(counts[Severity.WARN], 'warning')}"
     if not_checked := sum(not finding.checked for finding in entries):

@@ -2,9 +2,10 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from copy import replace
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Literal
+from typing import Literal, override
 from xml.etree import ElementTree as Xml
 
 from pydantic import Field
@@ -56,7 +57,7 @@ class ClusterResult(Frozen):
     what: str
     age_s: int | None = None
     took_s: float = 0
-    exit_code: int = Field(0, ge=0, le=255)
+    exit_code: int = Field(default=0, ge=0, le=255)
     next: str = ""
 
 
@@ -78,6 +79,7 @@ class FleetResult(Result):
     clusters: tuple[ClusterResult, ...]
     error: OrchestratorError | None = None
 
+    @override
     def document(self) -> FleetDocument:
         return FleetDocument(action=self.action, clusters=self.clusters)
 
@@ -99,9 +101,7 @@ def with_conflict(result: ClusterResult, other: str | None) -> ClusterResult:
         "give each its own `backups` directory"
     )
     exit_code = max(result.exit_code, RefusedError.exit_code)
-    return result.model_copy(
-        update={"verdict": ClusterVerdict.BAD, "what": f"{conflict}; {result.what}", "exit_code": exit_code}
-    )
+    return replace(result, verdict=ClusterVerdict.BAD, what=f"{conflict}; {result.what}", exit_code=exit_code)
 
 
 def sort_worst_last(results: Sequence[ClusterResult]) -> tuple[ClusterResult, ...]:

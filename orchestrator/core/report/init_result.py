@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.defaults import default_restart
@@ -29,6 +29,7 @@ class InitResult(Summary, Suggesting):
     unknown: Sequence[str]
     snapshot: str | None = None
 
+    @override
     def lines(self) -> Lines:
         check = suggest_command("check", inventory=self.path)
         line = self.render(check.with_options(snapshot=self.snapshot))  # empty if the snapshot came through a pipe
@@ -63,6 +64,7 @@ class InitResult(Summary, Suggesting):
         for reason in group_reasons(self.unreachable):
             yield "ssh failed", reason
 
+    @override
     def document(self) -> InitDocument:
         draft = self.draft
         return InitDocument(

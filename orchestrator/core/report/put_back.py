@@ -3,7 +3,7 @@
 import posixpath
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, override
 
 from pydantic import Field
 
@@ -71,9 +71,11 @@ class PutBackPlan(Suggesting):
     next_step: NextStep | None = None
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         return self.refusal
 
+    @override
     def document(self) -> PutBackDocument:
         saved_at_utc = {host: format_utc(saved_s) for host, saved_s in self.saved_s.items()}
         return PutBackDocument(

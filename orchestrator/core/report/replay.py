@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from orchestrator.core.model.replay import ReplayFacts, describe_left_out, describe_revision
 from orchestrator.core.report.output import Lines, Summary
@@ -26,9 +26,11 @@ class SavedReplay(Summary):
     snapshot: SnapshotFacts
     replay: ReplayFacts
 
+    @override
     def lines(self) -> Lines:
         return (("saved", self.path), *replay_lines(self.replay))
 
+    @override
     def document(self) -> ReplayDocument:
         return ReplayDocument(path=self.path, snapshot=self.snapshot, replay=self.replay)
 

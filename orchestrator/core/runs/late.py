@@ -6,6 +6,7 @@ A later attempt runs the phases that the late master has missed, and then starts
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.model.plan import Phase, Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
@@ -91,7 +92,7 @@ def missed_phases(plan: Plan, records: RecordsByHost) -> Iterator[Phase]:
     for index, phase in enumerate(plan.phases[: next_phase(plan, records)]):
         behind = {host for host, last in reached.items() if last <= index}
         if behind and phase.by_quorum:
-            yield without_late(phase, set(plan.masters) - behind).model_copy(update={"note": ""})
+            yield replace(without_late(phase, set(plan.masters) - behind), note="")
 
 
 def first_quorum_phase(plan: Plan) -> int:
@@ -176,10 +177,10 @@ def without_late(phase: Phase, late: Collection[str]) -> Phase:
             continue
         requires = _optional_probe_without(step.requires, late)
         done_if = _optional_probe_without(step.done_if, late)
-        steps.append(step.model_copy(update={"requires": requires, "done_if": done_if}))
+        steps.append(replace(step, requires=requires, done_if=done_if))
     requires = _optional_probe_without(phase.requires, late)
     barrier = _optional_probe_without(phase.barrier, late)
-    return phase.model_copy(update={"steps": tuple(steps), "requires": requires, "barrier": barrier})
+    return replace(phase, steps=tuple(steps), requires=requires, barrier=barrier)
 
 
 def _optional_probe_without(probe: Probe | None, hosts: Collection[str]) -> Probe | None:
@@ -188,4 +189,4 @@ def _optional_probe_without(probe: Probe | None, hosts: Collection[str]) -> Prob
 
 def probe_without_hosts(probe: Probe, hosts: Collection[str]) -> Probe:
     """Return the probe without its queries to these hosts."""
-    return probe.model_copy(update={"looks": tuple(query for query in probe.looks if query.host not in hosts)})
+    return replace(probe, looks=tuple(query for query in probe.looks if query.host not in hosts))

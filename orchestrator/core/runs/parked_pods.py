@@ -1,6 +1,7 @@
 """The queries that find and release parked pods, and what their responses mean."""
 
 from collections.abc import Collection, Iterable, Sequence
+from copy import replace
 
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Output
@@ -44,7 +45,7 @@ def _runs_file(query: Query, file: str) -> bool:
 
 def with_pods(query: Query, items: Iterable[str]) -> Script:
     assert isinstance(query.call, Script)
-    return query.call.model_copy(update={"values": {**query.call.values, "pods": tuple(items)}})
+    return replace(query.call, values={**query.call.values, "pods": tuple(items)})
 
 
 def release_item(pod: ParkedPod) -> str:

@@ -1,6 +1,7 @@
 """When the pod steps of a plan are due, and what it means if a host misses one."""
 
 from collections.abc import Collection, Sequence
+from copy import replace
 from itertools import takewhile
 
 from orchestrator.core.model.call import Script
@@ -50,8 +51,8 @@ def with_chosen_pods(step: Step, uids: Sequence[str]) -> Step:
         return step
     assert isinstance(step.act, Script)
     chosen = [*str(step.act.values.get("chosen", "")).split(), *uids]
-    script = step.act.model_copy(update={"values": {**step.act.values, "chosen": " ".join(chosen)}})
-    return step.model_copy(update={"act": script})
+    script = replace(step.act, values={**step.act.values, "chosen": " ".join(chosen)})
+    return replace(step, act=script)
 
 
 def is_serving_phase(plan: Plan, phase: Phase) -> bool:

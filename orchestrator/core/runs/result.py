@@ -5,6 +5,7 @@ A failure on a host is a value, not an exception.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.core.model.hooks import Hook, LocalHook
 from orchestrator.core.model.outcome import ActionOutcome, ActionResult, ProbeAnswer, ProbeVerdict
@@ -79,6 +80,7 @@ class StepResult:
         action_done = self.outcome is not None and self.outcome.result is ActionResult.DONE
         return action_done or self.answer is ProbeAnswer.WRONG
 
+    @override
     def __str__(self) -> str:
         return f"{self.step.host}: {self.step.title}: {self.reason}"
 

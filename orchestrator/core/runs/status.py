@@ -3,6 +3,7 @@
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import assert_never
 
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.outcome import ActionRecord, ActionState
@@ -152,6 +153,8 @@ def _host_state(steps: Sequence[Step], records_by_host: RecordsByHost) -> tuple[
                 return ProgressState.DOUBT, f"interrupted: {step.title}"
             case PriorResult.NEVER:
                 return ProgressState.LEFT, f"pending: {step.title}" if index else ""
+            case other:
+                assert_never(other)
     return ProgressState.DONE, ""
 
 

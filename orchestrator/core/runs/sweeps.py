@@ -4,6 +4,8 @@ A kubelet that is in the middle of a sync can start a container whose manifest i
 notice. Such an API server gives up after some 20 s without etcd, and such a scheduler never does.
 """
 
+from copy import replace
+
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan, Probe, Step
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -32,5 +34,5 @@ def _without_grace(step: Step) -> Step:
     """Kill API servers and controllers at once: they have had their time, and have no data. etcd keeps its grace."""
     if step.name != StepName.STOP_PROCESSES or not isinstance(step.act, Script):
         return step
-    act = step.act.model_copy(update={"values": {**step.act.values, "seconds": "0"}})
-    return step.model_copy(update={"act": act})
+    act = replace(step.act, values={**step.act.values, "seconds": "0"})
+    return replace(step, act=act)

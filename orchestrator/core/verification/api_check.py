@@ -9,6 +9,7 @@ is None in a resumed run if an earlier process has already made the check.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import override
 
 from orchestrator.core.hosts.api_calls import is_node_ready
 from orchestrator.core.model.plan import Plan
@@ -35,6 +36,7 @@ class ApiFailure(Frozen):
     remedy: str
     kubectl: tuple[str, ...]
 
+    @override
     def __str__(self) -> str:
         return f"{self.host}: {self.what}" if self.host else self.what
 

@@ -5,6 +5,7 @@ Each host runs `templates/host/observe/api.sh`. `core.verification.api_check` ev
 
 import json
 from collections.abc import Iterable
+from copy import replace
 from typing import Any
 
 from pydantic import Field
@@ -76,15 +77,15 @@ class ApiServerResponses(Frozen):
 
     def with_renewals_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
         """Return a copy with the lease renewals of ``earlier``. Use this if the latest query ran without a watch."""
-        return self.model_copy(update={"renewed": earlier.renewed})
+        return replace(self, renewed=earlier.renewed)
 
     def with_counts_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
         """Return a copy with the object counts of ``earlier``. Use this if the latest query counted nothing."""
-        return self.model_copy(update={"counts": earlier.counts, "errors": earlier.errors})
+        return replace(self, counts=earlier.counts, errors=earlier.errors)
 
     def without_nodes(self) -> ApiServerResponses:
         """Return a copy in which no Node can fail a check. Node status is unreliable until the workers restart."""
-        return self.model_copy(update={"nodes": {}})
+        return replace(self, nodes={})
 
 
 # --- Queries ------------------------------------------------------------------------------------------------
@@ -160,11 +161,11 @@ def _api_query(plan: Plan, host: str, ready_check: Script) -> Script:
 
 def without_watch(query: Script) -> Script:
     """Return a copy of the query that does not wait for lease renewals."""
-    return query.model_copy(update={"values": {**query.values, "seconds": "0"}})
+    return replace(query, values={**query.values, "seconds": "0"})
 
 
 def without_counts(query: Script) -> Script:
-    return query.model_copy(update={"values": {**query.values, "resources": ()}})
+    return replace(query, values={**query.values, "resources": ()})
 
 
 def expected_counts(plan: Plan) -> dict[str, int]:
@@ -193,22 +194,21 @@ def read_api_responses(host: str, output: str) -> ApiServerResponses:
     body, _, status = facts.get("nodes", "").rstrip().rpartition("\n")
     nodes = read_node_statuses(body)
     if status != "200" or nodes is None:
-        return responses.model_copy(update={"fault": f"no list of nodes (HTTP {status or '000'})"})
+        return replace(responses, fault=f"no list of nodes (HTTP {status or '000'})")
     leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
     leaders = {}
     for name, text in leases.items():
         try:
             leaders[name] = None if text is None else _lease_revision(text)
         except LookupError:
-            return responses.model_copy(update={"fault": f"cannot read the lease of {name}"})
-    return responses.model_copy(
-        update={
-            "counts": dict(_object_counts(facts.get("counts", ""))),
-            "errors": dict(_list_errors(facts.get("counts", ""))),
-            "renewed": tuple(facts.get("renewed", "").split()),
-            "nodes": nodes,
-            "leaders": leaders,
-        }
+            return replace(responses, fault=f"cannot read the lease of {name}")
+    return replace(
+        responses,
+        counts=dict(_object_counts(facts.get("counts", ""))),
+        errors=dict(_list_errors(facts.get("counts", ""))),
+        renewed=tuple(facts.get("renewed", "").split()),
+        nodes=nodes,
+        leaders=leaders,
     )
 
 

@@ -17,6 +17,7 @@ raft has added since the restore.
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core.hosts.logs import log_message
@@ -270,7 +271,7 @@ def read_hashes(*responses: tuple[str, int]) -> tuple[HashKv, ...]:
     for body, requested_revision in responses:
         with suppress(ResponseError):
             response = parse_hash_kv(body)
-            hashes.append(response.model_copy(update={"revision": requested_revision or response.revision}))
+            hashes.append(replace(response, revision=requested_revision or response.revision))
     return tuple(hashes)
 
 

@@ -5,7 +5,7 @@ kubeadm does not issue this pair. kubelet exits if a named file is missing, and 
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_files import HostFile
@@ -34,7 +34,7 @@ def choose_serving_pair(
     fits_machine = not successor.renames or (names_machine and new_names <= certificate.names)
     is_valid = certificate.state not in ("expired", "unread")
     pair = ServingPair.KEPT if fits_machine and is_valid else ServingPair.OWN
-    return successor.model_copy(update={"serving_pair": pair})
+    return replace(successor, serving_pair=pair)
 
 
 def with_serving_pair(

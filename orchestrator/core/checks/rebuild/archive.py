@@ -1,6 +1,7 @@
 """The checks of a rebuild that need only the backup and its secrets archive, so that `rehearse` can run them."""
 
 from collections.abc import Iterator, Mapping
+from copy import replace
 
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings
@@ -47,7 +48,7 @@ def check_archived_cluster(
         yield from check_etcd_settings(host, facts)
         yield from check_can_start(facts, snapshot_data(snapshot))
     for finding in check_certificate_expiry(facts_by_host):
-        yield finding.model_copy(update={"remedy": f"renew them on the masters, then {_NEW_BACKUP}"})
+        yield replace(finding, remedy=f"renew them on the masters, then {_NEW_BACKUP}")
     yield from check_shared_credentials(hosts)
     yield from check_equal_keys({host.name: facts for host, facts in hosts if facts.api.flags})
     members = [(host, facts) for host, facts in hosts if facts.member.config]
@@ -77,5 +78,5 @@ def check_all_archived(unsaved: list[str], *, can_move: bool) -> Iterator[Findin
     finding = block(Check.REBUILD, "", what, _NEW_BACKUP)
     if can_move:
         what += ": a rebuild would give them the settings of another master"
-        finding = finding.model_copy(update={"severity": Severity.WARN, "what": what})
+        finding = replace(finding, severity=Severity.WARN, what=what)
     yield finding

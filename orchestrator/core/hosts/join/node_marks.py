@@ -6,7 +6,7 @@ Source: Kubernetes documentation, "Well-Known Labels, Annotations and Taints".
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from orchestrator.core.hosts.network import is_address
 
@@ -28,6 +28,7 @@ class Taint(NamedTuple):
     value: str
     effect: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.key}={self.value}:{self.effect}" if self.value else f"{self.key}:{self.effect}"
 

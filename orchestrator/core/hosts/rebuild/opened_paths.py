@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import override
 
 
 class PathKind(StrEnum):
@@ -26,6 +27,7 @@ class OpenedPath:
     kind: PathKind
     is_configuration: bool
 
+    @override
     def __str__(self) -> str:
         return f"{self.path} ({self.user})"
 

@@ -6,6 +6,7 @@ it to. Otherwise the plan removes the member, sets its data aside, adds it again
 """
 
 from collections.abc import Mapping
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -58,9 +59,9 @@ class JoinPlanner:
         for name in (PhaseName.STOP, PhaseName.DOWN) if PhaseName.STOP in names else (PhaseName.COMMIT,):
             at = names.index(name)
             barrier = phases[at - 1].barrier or Probe(looks=())
-            barrier = barrier.model_copy(update={"looks": (*barrier.looks, *quorum.looks)})
-            phases[at - 1] = phases[at - 1].model_copy(update={"barrier": barrier})
-            phases[at] = phases[at].model_copy(update={"requires": quorum})  # only a resumed run checks this
+            barrier = replace(barrier, looks=(*barrier.looks, *quorum.looks))
+            phases[at - 1] = replace(phases[at - 1], barrier=barrier)
+            phases[at] = replace(phases[at], requires=quorum)  # only a resumed run checks this
         return tuple(phases)
 
     def _unguarded_phases(self) -> tuple[Phase, ...]:

@@ -10,6 +10,7 @@ leaves a WAL, and etcd ignores those settings once it has a WAL (etcd 3.5, serve
 """
 
 from collections.abc import Iterable
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
@@ -85,7 +86,7 @@ class RejoinPlanner:
             judge=Evaluator.STARTED,
             wait_s=timeouts.VERIFICATION_WAIT_S,
         )
-        steps.append(start_step.model_copy(update={"done_if": responds}))
+        steps.append(replace(start_step, done_if=responds))
         steps += [self._promote_step()] if self.joins_as_learner else []
         return make_phase(
             PhaseName.START,

@@ -13,7 +13,8 @@ Conversion webhooks are never touched: without one, the API server would store o
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from typing import Any
 
 from orchestrator.core import timeouts
@@ -202,8 +203,8 @@ class WebhookPass:
     def around(self, step: Step, **login: str) -> Step:
         """Return the step with the exemption. Its script must use `past_webhooks`."""
         assert isinstance(step.act, Script)
-        act = step.act.model_copy(update={"values": {**step.act.values, **login, **self._values(step.host)}})
-        return step.model_copy(update={"act": act})
+        act = replace(step.act, values={**step.act.values, **login, **self._values(step.host)})
+        return replace(step, act=act)
 
     def wait_step(self, host: RunHost, login: Mapping[str, str], node: str) -> Step:
         urls = [obstacle.url for obstacle in self.obstacles]

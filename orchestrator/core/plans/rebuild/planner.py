@@ -5,7 +5,8 @@ installed only in the commit phase. By then every unit is down and held, so noth
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from copy import replace
+from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
 from orchestrator.core.backups.host_files import HostFile
@@ -94,15 +95,15 @@ class RebuildPlanner:
             steps = (*last, *added, *phase.steps)
         else:
             steps = (*added, *phase.steps, *last)
-        phase = phase.model_copy(update={"steps": steps})
+        phase = replace(phase, steps=steps)
         if phase.name is not PhaseName.COMMIT or not self.machines:
             return phase
         assert phase.barrier is not None
         in_place = probe_all(
             self.machines, lambda machine: in_place_query(machine, self.changes[machine.name], self._detour(machine))
         )
-        barrier = phase.barrier.model_copy(update={"looks": (*phase.barrier.looks, *in_place.looks)})
-        return phase.model_copy(update={"barrier": barrier, "title": f"install the files, and {phase.title}"})
+        barrier = replace(phase.barrier, looks=(*phase.barrier.looks, *in_place.looks))
+        return replace(phase, barrier=barrier, title=f"install the files, and {phase.title}")
 
     def _steps(self, phase: PhaseName, machine: Machine) -> Iterator[Step]:
         services = self.restore.services

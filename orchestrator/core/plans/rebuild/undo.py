@@ -5,7 +5,7 @@ starts nothing there.
 """
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.hosts.distro import move_manifests_script
 from orchestrator.core.hosts.etcd_config import EtcdConfig, Tls
@@ -69,7 +69,7 @@ def with_files_undone(kind: PlanKind, target: UndoTarget, phases: tuple[Phase, .
     for phase in phases:
         first = [*_steps(kind, target, phase.name, machine) for machine in machines]
         first += (step for machine in survivors for step in _kubeconfig_steps(kind, target, phase.name, machine))
-        adapted.append(phase.model_copy(update={"steps": (*first, *phase.steps)}))
+        adapted.append(replace(phase, steps=(*first, *phase.steps)))
     return tuple(adapted)
 
 
@@ -79,7 +79,7 @@ def _starts_any(step: Step, hosts: Collection[str]) -> bool:
 
 def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
     if phase.name is PhaseName.COMMIT:
-        return phase.model_copy(update={"title": "remove the archive's files, and restore any earlier data"})
+        return replace(phase, title="remove the archive's files, and restore any earlier data")
     if phase.name not in _STARTING_PHASES:
         return phase
     rebuilt = target.plan.rebuilt_hosts

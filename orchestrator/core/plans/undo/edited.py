@@ -1,6 +1,7 @@
 """The plan of a rollback through an edited copy: a restore of the set-aside data, under the name of a rollback."""
 
 from collections.abc import Mapping, Sequence
+from copy import replace
 
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
@@ -50,20 +51,21 @@ def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[st
     overrides = [name for name in plain.overrides if name != Check.LEADER_CHANGED]  # that one was the restore's
     if accepted:
         overrides.append(Check.LEADER_CHANGED)
-    changes = {
-        "kind": PlanKind.ROLLBACK,
-        "undoes": plain.undoes,
-        "baseline": plain.baseline,  # from before the old data was read, which may have taken minutes
-        "phases": phases,
-        "files": scripts_used_by(phases, scripts),
-        "findings": findings,
-        "overrides": tuple(overrides),
-        "settings": plain.settings,
-        "rebuild": plain.rebuild,
-        "applications": copy.applications.model_copy(update={"ready_before": copy.applications.ready}),
-        "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
-    }
-    return copy.model_copy(update=changes)
+    return copy.model_copy(
+        update={
+            "kind": PlanKind.ROLLBACK,
+            "undoes": plain.undoes,
+            "baseline": plain.baseline,  # from before the old data was read, which may have taken minutes
+            "phases": phases,
+            "files": scripts_used_by(phases, scripts),
+            "findings": findings,
+            "overrides": tuple(overrides),
+            "settings": plain.settings,
+            "rebuild": plain.rebuild,
+            "applications": replace(copy.applications, ready_before=copy.applications.ready),
+            "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
+        }
+    )
 
 
 def _for_copy(finding: Finding) -> Finding:
@@ -71,7 +73,7 @@ def _for_copy(finding: Finding) -> Finding:
     if finding.name != Check.OLD_QUORUM:
         return finding
     what = "the old data had no quorum: the copy gets one, but if that data must be moved back, etcd will stay down"
-    return finding.model_copy(update={"what": what})
+    return replace(finding, what=what)
 
 
 def replacing(phases: Sequence[Phase], failed: Plan, records: RecordsByHost, target: UndoTarget) -> tuple[Phase, ...]:
@@ -85,4 +87,4 @@ def replacing(phases: Sequence[Phase], failed: Plan, records: RecordsByHost, tar
 
 def _without_done_steps(phase: Phase, records: RecordsByHost) -> Phase:
     due = [step for step in phase.steps if evaluate_past(step, records_for_step(step, records)) is not PriorResult.DONE]
-    return phase.model_copy(update={"steps": tuple(due)})
+    return replace(phase, steps=tuple(due))

@@ -7,6 +7,7 @@ run id.
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from copy import replace
 
 from orchestrator.core import timeouts
 from orchestrator.core.hosts.queries import peer_values
@@ -117,8 +118,7 @@ def undo_api_phase(target: UndoTarget, masters: Sequence[Master]) -> tuple[Phase
     barrier = api.barrier(awaited)
     if not steps and not barrier:
         return ()
-    changes = {"steps": tuple(steps), "barrier": barrier, "destructive": False}
-    return (target.restore_phases()[PhaseName.API].model_copy(update=changes),)
+    return (replace(target.restore_phases()[PhaseName.API], steps=tuple(steps), barrier=barrier, destructive=False),)
 
 
 def _are_old_controllers_dead(target: UndoTarget) -> bool:

@@ -5,7 +5,7 @@ But if the old data came from an earlier restore, it may have parked pods. The r
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, PodListing
@@ -78,7 +78,7 @@ def _with_awaited_hosts(
 
     def with_hosts(pod: ParkedPod) -> ParkedPod:
         awaited = unobserved | hosts_by_namespace[pod.name.partition("/")[0]]
-        return pod.model_copy(update={"rivals": tuple(ReplacementPod(host=host) for host in sorted(awaited))})
+        return replace(pod, rivals=tuple(ReplacementPod(host=host) for host in sorted(awaited)))
 
     return tuple(map(with_hosts, parked))
 
@@ -88,4 +88,4 @@ def undo_parking(undone: Plan, phases: Sequence[Phase], parking: Parking | None)
     parked = undone.parking.parked_before if undone.parking else ()
     if not parked or can_release(phases):
         return parking
-    return (parking or Parking()).model_copy(update={"pods": (), "parked_before": parked})
+    return replace(parking or Parking(), pods=(), parked_before=parked)

@@ -5,6 +5,7 @@ cleans up. The old data is what etcd had before the target run.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
@@ -385,6 +386,6 @@ def estimate_undo(kind: PlanKind, target: UndoTarget) -> Estimate:
             inventory, target.plan.snapshot, target.facts_by_host, target.plan.strategy, pods=pods
         )
         total_s = restore.total_s - restore.upload_bytes // UPLINK_BYTES_PER_S
-        return restore.model_copy(update={"upload_bytes": 0, "kept_bytes": 0, "total_s": total_s})
+        return replace(restore, upload_bytes=0, kept_bytes=0, total_s=total_s)
     outage_s = RESTART_S if kind is PlanKind.ABORT and target.holds else 0
     return Estimate(upload_bytes=0, kept_bytes=0, outage_s=outage_s, total_s=outage_s + CLEAN_UP_S)

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.model.finding import Finding, Severity
@@ -176,11 +176,14 @@ class RehearsalResult(Summary):
     report: str = ""
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         return rehearsal_error(self.address, self.rehearsal)
 
+    @override
     def lines(self) -> Lines:
         return (*rehearsal_lines(self.rehearsal), *([("report", self.report)] if self.report else ()))
 
+    @override
     def document(self) -> RehearsalDocument:
         return rehearsal_json(self.address, self.rehearsal)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
@@ -77,6 +78,7 @@ class BackupResult(Summary):
         return f"this cluster has replaced the one in {self.replaced}: keep that backup, and run `check`"
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         if self.comparison and not self.comparison.is_verified:
             text = f"the masters' backups differ, or could not be compared: {self.comparison.description}"
@@ -89,6 +91,7 @@ class BackupResult(Summary):
             return UnverifiedError(text, suggest_command("check"))
         return self.retention_error or self.exposure_error
 
+    @override
     def lines(self) -> Lines:
         path, metadata = self.path, self.metadata
         snapshot = metadata.snapshot
@@ -127,14 +130,17 @@ class BackupResult(Summary):
             lines.append(("warning", self.writer_warning))
         return (*lines, *((("warning", self.replacement_warning),) if self.replaced else ()))
 
+    @override
     def document(self) -> BackupDocument:
         compared = self.comparison
-        comparison = compared and SnapshotComparison(
-            revision=compared.revision,
-            equal=compared.equal,
-            differing=dict(compared.differing),
-            missing=compared.missing,
-        )
+        comparison = None
+        if compared:
+            comparison = SnapshotComparison(
+                revision=compared.revision,
+                equal=compared.equal,
+                differing=dict(compared.differing),
+                missing=compared.missing,
+            )
         return BackupDocument(
             replaced=self.replaced,
             writer_warning=self.writer_warning,
@@ -173,6 +179,7 @@ class SalvageResult(Summary, Suggesting):
     unused: Mapping[str, str] = field(default_factory=dict)
     next_step: NextStep | None = None
 
+    @override
     def lines(self) -> Lines:
         failed, saved = self.failed, self.metadata.snapshot
         lines = [
@@ -207,6 +214,7 @@ class SalvageResult(Summary, Suggesting):
             return (self.loss.description,)
         return self.loss.description, f"any write that only {join_names(unread)} had"
 
+    @override
     def document(self) -> SalvageDocument:
         positions = tuple(
             WalPosition(
@@ -242,6 +250,7 @@ class BackupList(Result):
     def notable_skips(self) -> Sequence[Skipped]:
         return promising(self.skipped) if self.backups else self.skipped
 
+    @override
     def document(self) -> BackupListDocument:
         newest_first = sorted(self.backups, key=lambda backup: backup.taken_at_s, reverse=True)
         entries = tuple(_backup_entry(backup, self.coverages.get(backup.file)) for backup in newest_first)
@@ -277,6 +286,7 @@ class ScheduleChange(Result):
             texts.append(f"{hosts}: {finding.what}" if finding.host else finding.what)
         return tuple(f"warning: {text}" for text in texts if text)
 
+    @override
     def document(self) -> ScheduleDocument:
         return ScheduleDocument(
             changes=self.diffs,

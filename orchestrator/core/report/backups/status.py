@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import override
 
 from orchestrator.core.backups.rebuild_status import RebuildStatus
 from orchestrator.core.monitor.problem import Level, Problem
@@ -20,12 +21,14 @@ class ScheduleStatus(Summary, Suggesting):
     rebuild: RebuildStatus
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         """The lines have the cause and its command, so the error has no `next:` of its own."""
         if self.verdict.level is not Level.CRITICAL:
             return None
         return RefusedError(f"the backups are critical: {printable(describe_problem(self.verdict.problems[0]))}")
 
+    @override
     def lines(self) -> Lines:
         lines = [*_master_lines(status) for status in self.state.statuses.values()]
         if lines or self.rebuild.secrets:
@@ -47,6 +50,7 @@ class ScheduleStatus(Summary, Suggesting):
     def _command(self, problem: Problem) -> str:
         return " && ".join(map(self.render, problem.steps))
 
+    @override
     def document(self) -> BackupStatusDocument:
         problems = (
             BackupProblem(

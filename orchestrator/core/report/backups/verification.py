@@ -1,6 +1,7 @@
 """The result of `snapshot verify`."""
 
 from dataclasses import dataclass
+from typing import override
 
 from orchestrator.core.backups.inspection import verification_json
 from orchestrator.core.report.output import Result
@@ -15,9 +16,11 @@ class VerifiedFile(Result):
     verification: Verification
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         advice = "take another backup, or copy this one again from where it was saved"
         return None if self.verification.is_sound else RefusedError(f"{self.name} is damaged or incomplete: {advice}")
 
+    @override
     def document(self) -> Document:
         return verification_json(self.verification)

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from pydantic import Field
 
@@ -207,6 +207,7 @@ class ChangesResult(Result):
     knows_cluster: bool = True
     folds_periodic: bool = False
 
+    @override
     def document(self) -> ChangesDocument:
         return self.changes
 

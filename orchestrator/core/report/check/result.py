@@ -1,8 +1,9 @@
 """The result of `check`."""
 
 from collections.abc import Sequence
+from copy import replace
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from pydantic import Field
 
@@ -129,7 +130,7 @@ class CheckResult(Suggesting):
             return finding
         if finding.name == Check.SELINUX:  # it may be the unknown cause
             return finding
-        return finding.model_copy(update={"remedy": "", "can_override": False})
+        return replace(finding, remedy="", can_override=False)
 
     def _is_needless(self, finding: Finding) -> bool:
         is_blocker = finding.severity is Severity.BLOCK
@@ -183,6 +184,7 @@ class CheckResult(Suggesting):
         counted = (*blockers(self.findings), *others)
         return findings_footer(counted, self.hosts if self.diagnosis.verdict.step is Remedy.NONE else ())
 
+    @override
     def document(self) -> CheckDocument:
         diagnosis = self.diagnosis
         return CheckDocument(
@@ -225,7 +227,7 @@ class CheckDocument(Document):
     hosts: tuple[str, ...]
     findings: tuple[Finding, ...]
     diagnosis: str = ""
-    next: str = Field("", description="The least destructive command that follows from the diagnosis.")
+    next: str = Field(default="", description="The least destructive command that follows from the diagnosis.")
     choices: dict[str, str] = Field(default_factory=dict, description="Further commands, by their condition.")
     state: StateEntry | None = None
     healthy: bool = False

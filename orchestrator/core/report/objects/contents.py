@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from difflib import unified_diff
-from typing import Literal
+from typing import Literal, override
 
 from orchestrator.core.model.cost import ChangeKind, ResourceCost
 from orchestrator.core.objects.differences import FieldChange
@@ -162,6 +162,7 @@ class ObjectCounts(Result):
     def rows(self) -> Iterator[tuple[str, ...]]:
         return count_rows(self.counts, self.namespace)
 
+    @override
     def document(self) -> ResourcesDocument:
         return counts_json(self.counts, self.namespace)
 
@@ -173,6 +174,7 @@ class ObjectList(Result):
     def rows(self) -> Iterator[tuple[str, ...]]:
         return object_rows(self.objects)
 
+    @override
     def document(self) -> ObjectsDocument:
         return objects_json(self.objects)
 
@@ -182,5 +184,6 @@ class SnapshotDiff(Result):
     rows: tuple[ResourceCost, ...]
     changed: tuple[ChangedObject, ...]
 
+    @override
     def document(self) -> DiffDocument:
         return changes_json(self.rows, self.changed)

@@ -6,7 +6,7 @@ The output, text or JSON, lists objects and fields. Only an undo shows values, a
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
-from typing import Literal
+from typing import Literal, override
 
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.deletions import FINISH_DELETION_OVERRIDE, Deletions, describe_danger
@@ -365,6 +365,7 @@ class RecoveryResult(Summary, Suggesting):
             else:
                 yield "then", f"to recover {subject}, {NAME_A_SOURCE}"
 
+    @override
     def lines(self) -> Lines:
         hints = list(self._hints())
         undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
@@ -408,6 +409,7 @@ class RecoveryResult(Summary, Suggesting):
             yield from (("", self._text(step)) for step in steps.commands)
             yield "", "newer data will stay on the new PVs, which will become Released"
 
+    @override
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
         added: dict[str, object] = {"replay": self.replay, "kept_snapshot": self.kept}

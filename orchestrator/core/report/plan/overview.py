@@ -5,7 +5,9 @@ data from before the run, which each master renames and keeps.
 """
 
 from collections.abc import Sequence
+from copy import replace
 from dataclasses import dataclass
+from typing import override
 
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.hosts.host_facts import member_key
@@ -390,6 +392,7 @@ class PlanPreview(Suggesting):
             return None
         return suggest_variant("restore", **restore_choices(plan)).with_options(with_settings=True)
 
+    @override
     def document(self) -> PlanDocument:
         plan = self.plan
         no_return = point_of_no_return(plan)
@@ -399,10 +402,10 @@ class PlanPreview(Suggesting):
             run=plan.run,
             members=len(plan.masters) if plan.snapshot else 0,
             workers_to_restart=len(restarted_workers(plan)),
-            point_of_no_return=no_return and no_return.name,
+            point_of_no_return=no_return.name if no_return else None,
             old_data=old_data_paths(plan),
             lost=plan.lost,
-            cost=plan.cost and plan.cost.model_copy(update={"resources": tuple(self.rows)}),
+            cost=plan.cost and replace(plan.cost, resources=tuple(self.rows)),
             expected=expected_state(plan),
             plan=plan,
         )

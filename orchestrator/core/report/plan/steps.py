@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import assert_never
 
 from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import Hook, LocalHook
@@ -140,11 +141,15 @@ def describe_probe(plan: Plan, probe: Probe) -> str:
             )
             if cluster_id := probe.expect.get("cluster_id"):
                 description += f"; the cluster id is {cluster_id}, as before"
+        case Evaluator.STARTED:
+            description = f"the member on {describe_hosts(plan, hosts)} responds on its peer port"
         case Evaluator.NODE:
             description = "the host has restarted, and its Node has been Ready since"
         case Evaluator.EXIT:
             conditions_checked = dict.fromkeys(_describe_query(plan, query.call) for query in probe.looks)
             description = f"on {describe_hosts(plan, hosts)}: {'; '.join(conditions_checked)}"
+        case _:
+            assert_never(probe.judge)
     since = f" since phase {probe.since}" if probe.since else ""
     times = [f"for {format_duration(probe.dwell_s)}{since}"] if probe.dwell_s else []
     times += [f"within {format_duration(probe.wait_s)}"] if probe.wait_s else []

@@ -1,6 +1,8 @@
 """The result of a `backup schedule` that has installed new jobs, and has run them once."""
 
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
+from typing import override
 
 from orchestrator.core.backups.first_jobs import JobResult
 from orchestrator.core.report.documents import ResultDocument
@@ -19,6 +21,7 @@ class FirstRun(Summary, Suggesting):
     postponed: tuple[str, ...] = ()
 
     @property
+    @override
     def error(self) -> OrchestratorError | None:
         failed = [f"{job.job} on {job.host}" for job in self.jobs if not job.is_good]
         if not failed:
@@ -26,6 +29,7 @@ class FirstRun(Summary, Suggesting):
         message = f"the schedule is installed, but its first run has failed: {', '.join(failed)}"
         return UnverifiedError(message, suggest_command("backup status"))
 
+    @override
     def lines(self) -> Lines:
         lines = [("result", self.installation.verdict)]
         lines += [(f"{job.host} {job.job}", job.what) for job in self.jobs]
@@ -38,5 +42,6 @@ class FirstRun(Summary, Suggesting):
             lines.append(("next", self.render(suggest_command("check" if self.postponed else "backup status"))))
         return tuple(lines)
 
+    @override
     def document(self) -> ResultDocument:
-        return replace(self.installation, render=self.render).document().model_copy(update={"jobs": self.jobs})
+        return replace(replace(self.installation, render=self.render).document(), jobs=self.jobs)

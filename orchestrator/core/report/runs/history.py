@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Literal, override
 
 from pydantic import Field
 
@@ -109,6 +109,7 @@ class RunList(Suggesting):
             return f"{heading}: none on the masters that respond"
         return f"{heading}: none"
 
+    @override
     def document(self) -> RunsDocument:
         return RunsDocument(
             cluster=self.cluster,
@@ -170,7 +171,9 @@ class RunsDocument(Document):
     unreadable: dict[str, str] = Field(default_factory=dict, description="Why a run cannot be read, by its id.")
     silent: tuple[str, ...]
     down: StillDown = Field(default_factory=dict)
-    diagnosis: str = Field("", description="Only from `status`: the verdict of `check`, without comparing the data.")
+    diagnosis: str = Field(
+        default="", description="Only from `status`: the verdict of `check`, without comparing the data."
+    )
     parked_pods: tuple[ParkedPodEntry, ...] = Field(
-        (), description="Only from `status`: the pods that are still parked."
+        default=(), description="Only from `status`: the pods that are still parked."
     )

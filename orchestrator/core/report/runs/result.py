@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.core.backups.cluster_schedule import MissingSchedule
 from orchestrator.core.health.result import ApplicationHealth
@@ -141,6 +142,7 @@ class CompletedRun(Summary, Suggesting):
                 lines.append((label, text))
         return tuple(lines)
 
+    @override
     def lines(self) -> Lines:
         short_forms = {command: ShellLine(shell_line(("sh", path))) for command, path in self.command_files.items()}
         lines = tuple((label, short_forms.get(text, text)) for label, text in self._screen_lines())
@@ -254,6 +256,7 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("applications", f"the Kubernetes API is down; {KEEP_RUNNING}"))
         return tuple((label, printable(text)) for label, text in lines)
 
+    @override
     def document(self) -> ResultDocument:
         plan, result = self.plan, self.result
         return ResultDocument(

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Literal
+from typing import Any, Literal, override
 
 from pydantic import Field
 
@@ -301,6 +301,7 @@ class RunStatus(Suggesting):
     shows_history: bool = False
     parked_pods: Sequence[StillParked] = ()
 
+    @override
     def document(self) -> StatusDocument:
         plan, summary = self.plan, self.summary
         return StatusDocument(

@@ -5,8 +5,9 @@ and the run's result.
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from typing import Literal
+from copy import replace
+from dataclasses import dataclass
+from typing import Literal, override
 
 from orchestrator.core.model.applications import describe_subject
 from orchestrator.core.model.check_name import Check
@@ -165,8 +166,8 @@ def make_report(
         sentence=_summary_sentence(plan, events, attempts, end, is_done=is_done, is_running=is_running),
         is_complete=is_done or awaits_operator or (end is not None and not end.error),
         awaits_operator=awaits_operator,
-        outage_began_s=downtime and downtime.began_s,
-        outage_ended_s=downtime and downtime.ended_s,
+        outage_began_s=downtime.began_s if downtime else None,
+        outage_ended_s=downtime.ended_s if downtime else None,
         outage_s=outage_s,
         full_outage_s=end.result.full_outage_s if end else None,
         paused_s=downtime.paused_s if downtime else 0,
@@ -235,12 +236,17 @@ def _attempts(events: Sequence[Event]) -> tuple[AttemptRecord, ...]:
         if at_s is None:
             continue
         if event.get("kind") == "attempt" or (name and name not in attempts):
-            details = {key: str(event.get(key, "")) for key in ("laptop", "tool_version", "tool_build")}
-            attempts[name] = AttemptRecord(attempt=name, began_s=at_s, **details)
+            attempts[name] = AttemptRecord(
+                attempt=name,
+                began_s=at_s,
+                laptop=str(event.get("laptop", "")),
+                tool_version=str(event.get("tool_version", "")),
+                tool_build=str(event.get("tool_build", "")),
+            )
         elif event.get("kind") == "attempt-ended" and attempts:
             last = list(attempts.values())[-1]
             code, error = event.get("exit_code"), strip_controls(str(event.get("error", "")))
-            attempts[last.attempt] = last.model_copy(update={"ended_s": at_s, "exit_code": code, "error": error})
+            attempts[last.attempt] = replace(last, ended_s=at_s, exit_code=code, error=error)
     return tuple(attempts.values())
 
 
@@ -342,9 +348,11 @@ class WrittenReport(Summary):
     report: RunReport
     paths: tuple[str, ...]
 
+    @override
     def document(self) -> RunReport:
         return self.report
 
+    @override
     def lines(self) -> Lines:
         return tuple((path.rpartition(".")[2], path) for path in self.paths)
 

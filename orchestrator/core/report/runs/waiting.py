@@ -1,6 +1,7 @@
 """The error of a run whose data is right, but after which something waits for the operator."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from copy import replace
 
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases, unreleased_writes
@@ -57,7 +58,7 @@ def _only_failing(health: ApplicationHealth | None) -> ApplicationHealth:
     if health is None:
         return ApplicationHealth()
     failing = tuple(workload for workload in health.not_back if workload.is_failing)
-    return health.model_copy(update={"not_back": failing})
+    return replace(health, not_back=failing)
 
 
 def _tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
