@@ -5,6 +5,7 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import override
 from weakref import WeakSet
 
 from orchestrator.adapters.listing import suggest_listing
@@ -81,6 +82,7 @@ class HashThread(threading.Thread):
         self._buffer, self._progress = buffer, progress
         self._digest: FileDigest | None = None
 
+    @override
     def run(self) -> None:
         self._digest = hash_file(self._buffer, self._progress)
 

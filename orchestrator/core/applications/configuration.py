@@ -5,7 +5,7 @@ Only names leave this module: neither the data, nor its keys or a hash of it.
 
 from collections.abc import Iterator, Mapping
 from functools import cache, partial
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
@@ -24,6 +24,7 @@ class DataSource(NamedTuple):
     kind: str
     name: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
 

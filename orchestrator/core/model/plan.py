@@ -84,7 +84,8 @@ Format 16 adds more kinds of writes and facts to ``placement``.
 Format 17 has all protective writes in ``protection``, and drops ``default_writes``, ``keeps_status`` and
 ``keeps_gates``. It adds the applications' ``restored``, and ``jobs_since`` and ``volumes_since`` in ``parking``.
 Format 18 drops ``secret_keys`` from ``snapshot`` and ``copied_from``.
-Format 19 adds ``baseline``, the claim phase's ``queries``, a pause's ``is_recorded``, and more kinds of writes.
+Format 19 adds ``baseline``, the claim phase's ``queries``, a pause's ``is_recorded``, the estimate's ``copy_s``,
+the protection's ``keys``, the applications' evidence about Jobs and webhooks, and more kinds of writes.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
