@@ -137,6 +137,15 @@ def test_every_step_and_check_on_the_page_has_a_file(name: str, tmp_path: Path) 
     assert planned <= steps
 
 
+def test_late_processes_are_killed_before_the_check_that_would_wait_for_them(tmp_path: Path) -> None:
+    plan = with_state_under(PLANS["kubeadm"], tmp_path)
+    typed = shell_blocks(render_runbook(plan))
+    _, *markers = typed[typed.index("./check down\n") - 1].split()
+    steps = prepare_host(plan, "master-1") / "steps"
+    scripts = [(steps / marker).read_text().splitlines()[0].split()[-1] for marker in markers]
+    assert scripts == ["stop/processes.sh", "down/processes.sh"]
+
+
 def test_written_files_match_plan(tmp_path: Path) -> None:
     plan = with_state_under(PLANS["aided"], tmp_path)
     directory = prepare_host(plan, "master-2")

@@ -17,6 +17,8 @@ from orchestrator.core.model.call import Exec, Script
 from orchestrator.core.model.hooks import BEGUN_SUFFIX, Hook, LocalHook
 from orchestrator.core.model.plan import Evaluator, Pause, Phase, Plan, Probe, Push, Query, Reboot, Step
 from orchestrator.core.model.script_header import COMMAND_FIXES, COMPLETE_PATH, exec_script, shell_assignments
+from orchestrator.core.model.step_name import PhaseName
+from orchestrator.core.runs.sweeps import sweep_marker, sweep_steps
 from orchestrator.core.scripts import FUNCTION_TEMPLATES
 
 RUNBOOK_DIRECTORY = "by-hand"
@@ -55,6 +57,16 @@ def needs_check(step: Step) -> bool:
 def start_marker(step: Step) -> str | None:
     """Return the name of the marker that every master gets before the operator's own work on the volumes begins."""
     return step.name + BEGUN_SUFFIX if isinstance(step.act, Pause | LocalHook) else None
+
+
+def typed_sweeps(plan: Plan, phase: Phase, host: str) -> dict[str, Step]:
+    """Return the steps that kill a late process, by marker. They run once, when the host's kubelet has stopped.
+
+    They are not left for when a check fails: typed after the start phase, an unused one would kill the restored member.
+    """
+    if phase.name is not PhaseName.DOWN or phase.barrier is None:
+        return {}
+    return {sweep_marker(number): step for number, step in enumerate(sweep_steps(plan, phase.barrier, host), 1)}
 
 
 def runbook_hosts(plan: Plan) -> tuple[str, ...]:
@@ -135,6 +147,9 @@ def _host_files(plan: Plan) -> Iterator[tuple[str, str, str]]:
         yield from _check_files(plan, f"before.{phase.name}", Probe(looks=precondition_queries(phase)))
         if phase.barrier:
             yield from _check_files(plan, phase.name, phase.barrier)
+            for host in dict.fromkeys(query.host for query in phase.barrier.looks):
+                for marker, step in typed_sweeps(plan, phase, host).items():
+                    yield host, f"steps/{marker}", _step_file(plan, step)
 
 
 def _step_file(plan: Plan, step: Step) -> str:

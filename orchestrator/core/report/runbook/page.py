@@ -29,6 +29,7 @@ from orchestrator.core.report.runbook.files import (
     precondition_queries,
     runbook_directory,
     runbook_hosts,
+    typed_sweeps,
     start_marker,
 )
 from orchestrator.core.report.runbook.uploads import copies_directory, copy_name, is_read_from_host
@@ -198,6 +199,10 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
     for step in phase.pod_steps:
         yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip any host that is down.")
     if phase.barrier:
+        for host in dict.fromkeys(query.host for query in phase.barrier.looks):
+            if markers := list(typed_sweeps(plan, phase, host)):
+                instruction = "Kill whatever kubelet has started at the last moment."
+                yield CommandBlock((host,), (f"./step {' '.join(markers)}",), f"{markers[-1]}: done", instruction)
         instruction = "All must show the same cluster id." if phase.barrier.judge is Evaluator.AGREE else ""
         yield _check_block(phase.name, [query.host for query in phase.barrier.looks], instruction)
 
