@@ -57,6 +57,12 @@ await_parked_pod() { # If kubelet does not work after its restart, the run resta
         sleep 0.2
     done
 }
+kubelet_stays_up() ( # Without a pod to wait for, nothing else keeps a bad setting from ending every worker's kubelet.
+    main_pid() { systemctl show --property=MainPID -- "${kubelet_units##* }"; }
+    first=$(main_pid) stays_up_s=3
+    sleep "$stays_up_s"
+    [ "$first" != MainPID=0 ] && [ "$(main_pid)" = "$first" ]
+)
 
 if [ -e "$kubelet_hold" ] || [ -e "$STATE/$RUN/kubelet.stopped" ]; then exit 0; fi
 if [ -n "$stalled" ] && has_device_plugin; then exit 0; fi
@@ -88,6 +94,10 @@ if [ -n "$missing" ] && ! proxy_routes_to_api; then stop_proxy; fi
 release_kubelet || exit 1
 if [ -n "$on_release" ] && ! await_parked_pod; then
     echo "kubelet has not set up the released pod since its restart" >&2
+    exit 1
+fi
+if [ -n "$stalled" ] && ! kubelet_stays_up; then
+    echo "kubelet has exited since its restart" >&2
     exit 1
 fi
 echo api.relist >"$STATE/$RUN/kubelet.fresh" # saves the worker a second restart

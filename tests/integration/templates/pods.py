@@ -136,7 +136,7 @@ class Pods:
     @property
     def unit_changes(self) -> list[str]:
         verbs = [call.split()[1] for call in self.host.calls if call.startswith("systemctl")]
-        return [verb for verb in verbs if verb not in ("daemon-reload", "is-active")]
+        return [verb for verb in verbs if verb not in ("daemon-reload", "is-active", "show")]
 
     def kill_all(self) -> None:
         for process in self.started:

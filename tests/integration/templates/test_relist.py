@@ -187,7 +187,18 @@ def test_a_kubelet_that_has_backed_off_restarts_unless_a_device_plugin_runs(pods
     plugins = pods.host.root / "var/lib/kubelet/device-plugins"
     plugins.mkdir()
     os.mknod(plugins / socket, stat.S_IFSOCK | 0o600)
+    pods.rewrite("stays_up_s=3", "stays_up_s=0")
 
     relist(pods, stalled=stalled)
 
     assert pods.unit_changes == (["stop", "start"] if stalled and socket == "kubelet.sock" else [])
+
+
+@pytest.mark.parametrize("pid", ["0", "$$"])  # `$$` is another one at each call
+def test_a_kubelet_that_does_not_stay_up_fails_its_optional_restart(pods, pid):
+    pods.directory(9).mkdir(parents=True)
+    pods.rewrite("stays_up_s=3", "stays_up_s=0")
+    pods.host.program("systemctl", f"case $1 in show) echo MainPID={pid} ;; esac")
+
+    with pytest.raises(AssertionError, match="kubelet has exited since its restart"):
+        relist(pods, stalled="yes")
