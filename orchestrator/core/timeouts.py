@@ -102,6 +102,9 @@ PAUSE_GUARD_S = 60
 RESTORED_PODS_S = 30
 """How long the early restarts wait for one batch's pods. After that, the other kubelets are about to relist anyway."""
 
+STALLED_RESTARTS_S = 30
+"""How long the run restarts kubelets that have only backed off. By then, many of the others have relisted."""
+
 RELIST_S = 150
 """How long a kubelet may need to see the restored data. It repeats a failed watch, and then the list, each after up to
 a minute (client-go, tools/cache/reflector.go)."""

@@ -26,7 +26,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Phase, Plan, Query, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, StepName
 from orchestrator.core.runs.parked_pods import planned_queries
-from orchestrator.core.runs.pod_steps import relist_queues, triggering_pods
+from orchestrator.core.runs.pod_steps import is_for_stalled_kubelet, relist_queues, triggering_pods
 from orchestrator.core.verification.api_queries import API_READY_SCRIPT
 from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.steps import StepRunner
@@ -93,6 +93,8 @@ class Relists:
             for poll in polls:
                 poll.cancel()
         at_once = [step for step in steps if not triggering_pods(step)]
+        if self.runner.prober.started_earlier:  # the cluster may have served since, with pods that the plan never saw
+            at_once = [step for step in at_once if not is_for_stalled_kubelet(step)]
         await asyncio.gather(*(self._restart(queue, phase) for queue in relist_queues(at_once)))
 
     async def _restart_on_release(self, steps: Sequence[Step], phase: Phase) -> None:
@@ -115,17 +117,23 @@ class Relists:
         self._has_api.set()
 
     async def _restart(self, steps: Sequence[Step], phase: Phase) -> None:
-        deadline_s = self.clock.monotonic() + timeouts.RELIST_S
+        began_s = self.clock.monotonic()
         for batch in self._batches(steps):
-            if not self._may_restart or self.clock.monotonic() > deadline_s:
+            is_optional = all(map(is_for_stalled_kubelet, batch))  # such steps come last
+            limit_s = timeouts.STALLED_RESTARTS_S if is_optional else timeouts.RELIST_S
+            if not self._may_restart or self.clock.monotonic() - began_s > limit_s:
                 return
             if batch[0].name == StepName.API_DNS and self._dns:
                 self._is_dns_due.set()
                 await asyncio.shield(self._dns)
             elif batch[0].name == StepName.API_PROXY:
                 await asyncio.gather(*(self.run_step(step, phase) for step in batch))
-            elif all(await asyncio.gather(*(self._restart_kubelet(step, phase) for step in batch))):
-                return  # no restored pod is known to be ready, so the newer pods are better left serving
+            else:
+                failures = await asyncio.gather(*(self._restart_kubelet(step, phase) for step in batch))
+                if all(failures):
+                    return  # no restored pod is known to be ready, so the newer pods are better left serving
+                if is_optional and any(failures):
+                    return  # the next kubelets may not survive a restart either
 
     async def _restart_kubelet(self, step: Step, phase: Phase) -> str | None:
         reason = await self.run_step(step, phase) or await self.runner.await_pods(step)

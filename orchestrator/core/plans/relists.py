@@ -98,6 +98,8 @@ class RelistPlanner:
         listing = self.pod_listing
         if worker.node not in listing.stalled_nodes or not self._is_only_restart(worker):
             return False
+        if listing.parking and listing.parking.disk_nodes:  # their disks wait for the workers phase
+            return False
         if listing.newer_pods(worker) and (listing.services is None or listing.services):  # they may still serve
             return False
         return not any(pod.is_stateful for pod in listing.by_host[worker.name])

@@ -39,6 +39,11 @@ def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
     return for_services, for_parked
 
 
+def is_for_stalled_kubelet(step: Step) -> bool:
+    """Return whether the step restarts kubelet although no pod waits. The host cannot tell when that is pointless."""
+    return isinstance(step.act, Script) and "stalled" in step.act.values
+
+
 def triggering_pods(step: Step) -> list[str]:
     """Return the UIDs of the parked pods whose first release makes this step due. Most steps wait for none."""
     assert isinstance(step.act, Script)

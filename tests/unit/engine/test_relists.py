@@ -7,12 +7,13 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pods import pod_step
-from orchestrator.core.timeouts import PAUSED_KUBELET_S
+from orchestrator.core.timeouts import PAUSED_KUBELET_S, STALLED_RESTARTS_S
 from orchestrator.engine.relists import Relists
 from orchestrator.engine.stop import StopState
 from tests.sim.clock import run_in_virtual_time
 from tests.support import builders
 
+BROKEN = "worker-40"
 STEPS = (
     pod_step(StepName.API_RELIST, "worker-1", "", {}, 0),
     pod_step(StepName.API_PROXY, "worker-1", "", {}, 0),
@@ -22,8 +23,8 @@ STEPS = (
 )
 
 
-def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, released_s=0):
-    plan = builders.plan()
+def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, released_s=0, inventory=None):
+    plan = builders.plan(inventory)
     api = plan.phase(PhaseName.API)
     phase = api.model_copy(update={"pod_steps": steps, "queries": api.barrier.looks})
     plan = plan.model_copy(update={"phases": (phase,)})
@@ -36,6 +37,7 @@ def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, re
         async def run_step(step, _):
             started[step.id] = round(now_s() - began_s)
             await asyncio.sleep(1)
+            return "kubelet exits" if step.host == BROKEN else None
 
         async def run_query(_):
             return Output(0 if now_s() - began_s >= api_s else 1)
@@ -43,7 +45,7 @@ def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, re
         def is_parked(_):
             return now_s() - began_s < released_s
 
-        prober = SimpleNamespace(run_query=run_query)
+        prober = SimpleNamespace(run_query=run_query, started_earlier=set())
         runner = SimpleNamespace(prober=prober, await_pods=lambda _: asyncio.sleep(3, unready))
         clock = SimpleNamespace(monotonic=now_s, sleep=asyncio.sleep)
         relists = Relists(
@@ -83,3 +85,11 @@ def test_workers_that_exchange_disks_restart_in_batches_and_only_after_a_release
     assert start_times(steps=steps, unready="kubelet exits") == {"api.relist/worker-1": 5}
     assert start_times(steps=steps, released_s=1000) == {}
     assert start_times(steps=steps, late=("master-3",)) == {}
+
+
+def test_kubelets_that_have_backed_off_restart_only_briefly_and_until_one_fails():
+    inventory = builders.inventory(1, 40, batch=2)
+    steps = tuple(pod_step(StepName.API_RELIST, worker.name, "", {"stalled": "yes"}, 0) for worker in inventory.workers)
+    times_s = start_times(steps=steps, inventory=inventory).values()
+    assert STALLED_RESTARTS_S - 4 < max(times_s) - min(times_s) <= STALLED_RESTARTS_S
+    assert len(start_times(steps=steps[::-1], inventory=inventory)) == 2

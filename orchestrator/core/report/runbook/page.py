@@ -8,7 +8,7 @@ import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import groupby, zip_longest
+from itertools import filterfalse, groupby, zip_longest
 
 from jinja2 import DictLoader, Environment, StrictUndefined
 
@@ -29,11 +29,12 @@ from orchestrator.core.report.runbook.files import (
     precondition_queries,
     runbook_directory,
     runbook_hosts,
-    typed_sweeps,
     start_marker,
+    typed_sweeps,
 )
 from orchestrator.core.report.runbook.uploads import copies_directory, copy_name, is_read_from_host
 from orchestrator.core.runs.phases import point_of_no_return
+from orchestrator.core.runs.pod_steps import is_for_stalled_kubelet
 from orchestrator.core.text import join_names, pluralize, printable, shell_line
 
 RUNBOOK_TEMPLATE = "report/runbook.md"
@@ -196,7 +197,7 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
             yield from (
                 _check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if needs_check(last)
             )
-    for step in phase.pod_steps:
+    for step in filterfalse(is_for_stalled_kubelet, phase.pod_steps):  # kubelet relists before a person has typed it
         yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip any host that is down.")
     if phase.barrier:
         for host in dict.fromkeys(query.host for query in phase.barrier.looks):

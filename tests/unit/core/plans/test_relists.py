@@ -24,13 +24,15 @@ WORKER_FACTS = dict.fromkeys(("worker-1", "worker-2"), replace(HOST, kubelet=KUB
 PROXIES = ["api.proxy/worker-1", "api.proxy/worker-2"]
 
 
-def early_steps(*services, pods=(), parked=(), restart=Restart.IF_NEEDED, disk_hosts=(), stalled=(), known=()):
+def early_steps(
+    *services, pods=(), parked=(), restart=Restart.IF_NEEDED, disk_hosts=(), stalled=(), known=(), disk_nodes=()
+):
     """``pods`` are the pods of worker-1. They are newer unless ``known`` has their UIDs."""
     plan = builders.plan(builders.inventory(restart=restart))
     pod_listing = PodListing(
         {"worker-1": pods, "worker-2": ()},
         {"worker-1": known},
-        parking=Parking(pods=parked),
+        parking=Parking(pods=parked, disk_nodes=disk_nodes),
         services=services,
         disk_hosts=disk_hosts,
         stalled_nodes=stalled,
@@ -106,6 +108,7 @@ OTHER = ChangedService("shop/other", loses_all=False)
     [
         ((), {}, True),
         ((), {"stalled": ()}, False),
+        ((), {"disk_nodes": ("worker-2",)}, False),
         ((), {"restart": Restart.PODS}, False),
         ((), {"pods": (STATELESS,)}, True),
         ((OTHER,), {"pods": (STATELESS,)}, False),
