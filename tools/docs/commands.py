@@ -11,7 +11,20 @@ from orchestrator.cli.option_groups import group_options
 
 PROGRAM = cli.load_all_commands()
 
-SHARED_FLAGS = ("--host-timeout", "--json", "--verbose", "--quiet")
+SHARED_FLAGS = (
+    "--inventory",
+    "--identity",
+    "--dry-run",
+    "--override",
+    "--confirm",
+    "--destroyed",
+    "--volumes-done",
+    "--steps",
+    "--host-timeout",
+    "--json",
+    "--verbose",
+    "--quiet",
+)
 """Options that the page describes once, except where a command gives them another meaning."""
 
 HEAD = """\
@@ -29,10 +42,8 @@ name of its schema: `orchestrator schema status` prints the JSON Schema of `stat
 increases only if a key is renamed or changes its meaning. The files that `plan -o` and `backup`
 write have the schemas `saved-plan` and `backup-facts`.
 
-If sudo needs a password, you are prompted for each host; Enter reuses the last password. Hosts with
-`sudo: password` in the inventory share one prompt. In a script, set
-[`ORCHESTRATOR_SUDO_PASSWORD_FILE`](files.md#environment-variables). SSH logins take
-[passwords and second factors](../login.md) too.
+sudo prompts for its password [as SSH does](../login.md#the-hosts-take-a-password). In a script, set
+[`ORCHESTRATOR_SUDO_PASSWORD_FILE`](files.md#environment-variables).
 """
 
 
