@@ -130,6 +130,7 @@ async def _read_restored(
     places = [*changes, *((VOLUME, name) for name in recorded.names(VOLUME))]
     restored = empty.with_changes(await read_live_values(cluster, member, [empty.etcd_key(*one) for one in places]))
     cron_jobs = {cron_job_of(name, job) for name, job in restored.items("Job")}
+    cron_jobs |= {cron_job_of(name, job) for name, job in recorded.items("Job") if ("Job", name) in changes}
     keys = [empty.etcd_key("CronJob", name) for name in cron_jobs if name]
     for namespace in {name.partition("/")[0] for name in restored.names("Job")}:
         pods = await list_live_directory(cluster, member, empty.etcd_key("Pod", f"{namespace}/"))

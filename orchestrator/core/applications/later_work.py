@@ -4,14 +4,16 @@ Each master records them just before its member stops (`templates/host/down/repl
 a second forecast, whose writes are made before the controllers start.
 """
 
+import re
 from collections.abc import Collection, Iterator, Mapping
+from typing import NamedTuple
 
-from orchestrator.core.applications.cron_jobs import cron_job_harms
+from orchestrator.core.applications.cron_jobs import cron_job_harms, last_run_s
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.gaps import describe_damaged, lacking_keys
 from orchestrator.core.applications.job_roles import writable_resources
-from orchestrator.core.applications.jobs import job_harms
+from orchestrator.core.applications.jobs import cron_job_of, job_harms
 from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.reverted_work import later_work_at_stake, rewriting_verbs
@@ -43,6 +45,12 @@ class LaterWork(Frozen):
     writes: tuple[ProtectiveWrite, ...] = ()
     gaps: tuple[str, ...] = ()
     lacking_keys: tuple[str, ...] = ()
+
+
+class _Run(NamedTuple):
+    job: str
+    cron_job: str
+    due_s: int
 
 
 def with_later_work(
@@ -85,7 +93,30 @@ def changed_work(
     for name in set(recorded.names("Job")).difference(planned.suspended_jobs):
         if ("CronJob", name.rpartition("-")[0]) in changes:  # it shows how that CronJob's run has ended
             changes["Job", name] = recorded.value("Job", name)
+    for run in _released_runs(planned, recorded):
+        changes["Job", run.job] = recorded.value("Job", run.job)
     return changes
+
+
+def _released_runs(planned: RestoredObjects, objects: OutlineStore) -> Iterator[_Run]:
+    """Return the runs that the restored data lacks, and does not count as done, as when they had no pod at the plan."""
+    known = {*planned.jobs, *planned.suspended_jobs}
+    for name, job in objects.items("Job"):
+        cron_job, _, slot = name.rpartition("-")
+        if name in known or cron_job not in planned.cron_jobs or cron_job_of(name, job) != cron_job:
+            continue
+        due_s = _slot_s(slot, planned)
+        if due_s > planned.cron_jobs[cron_job]:
+            yield _Run(name, cron_job, due_s)
+
+
+def _slot_s(suffix: str, planned: RestoredObjects) -> int:
+    """Return the time in a run's name, or 0 if a person has named it."""
+    if re.fullmatch("[0-9]{8}", suffix):
+        return 60 * int(suffix)
+    if re.fullmatch("[0-9]{10}", suffix) and planned.has_old_job_controllers:
+        return int(suffix)
+    return 0
 
 
 def later_jobs(
@@ -102,7 +133,7 @@ def later_jobs(
     assert plan.applications is not None
     assert plan.applications.restored is not None
     is_after_restore = plan.is_undo or (plan.placement is not None and plan.placement.is_after_restore)
-    live = _presumed_live_objects(restored, changes, now_s)
+    live = _with_released_runs(plan.applications.restored, _presumed_live_objects(restored, changes, now_s), now_s)
     writes = list(_reopened_runs(plan, restored, changes))
     forecast_input = ForecastInput(
         restored.with_changes(new_values(writes, restored, None)),
@@ -172,6 +203,17 @@ def _presumed_live_objects(
         if _have_pods_ended(job, live.get("Job", name), len(pods)):
             ended_pods += pods
     return live.with_changes({live.etcd_key("Pod", name): None for name in ended_pods})
+
+
+def _with_released_runs(planned: RestoredObjects, live: OutlineStore, now_s: float) -> OutlineStore:
+    """Let each CronJob show its last run. The records lack the CronJob if only that run's Job has changed."""
+    writes = {}
+    for run in sorted(_released_runs(planned, live), key=lambda run: run.due_s):
+        cron_job = live.get("CronJob", run.cron_job)
+        write = ProtectiveWrite(kind=WriteKind.RECORD_RUN, name=run.cron_job, argument=format_utc(run.due_s))
+        if cron_job and last_run_s(cron_job) < run.due_s <= now_s and can_write([write], live, None):
+            writes[run.cron_job] = write
+    return live.with_changes(new_values(list(writes.values()), live, None))
 
 
 def _have_pods_ended(job: Outline, live_job: Outline | None, pod_count: int) -> bool:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from orchestrator.core.times import to_unix_time
 from tests.sim.commands.site import simulate
 from tests.unit.core.applications.objects import stored
 
@@ -59,3 +60,22 @@ def test_a_run_is_decided_by_what_is_reverted(moment, written, is_repeated, is_n
     assert restored["status"]["lastScheduleTime"] == (BEFORE if is_repeated else RAN)
     meanings = [entry.meaning for entry in result.document().held_back]
     assert ["widgets.example.com shop/w" in meaning for meaning in meanings] == ([True] if is_named else [])
+
+
+def test_a_run_that_gets_its_first_pod_after_the_plan_is_not_repeated():
+    def run(status):
+        return stored("Job", f"shop/night-{int(to_unix_time(RAN)) // 60}", {}, status, owner="CronJob night")
+
+    async def story(site):
+        site.shop.add(cron_job(BEFORE))
+        await site.back_up()
+        await site.change(lambda shop: shop.add(cron_job(RAN), run({})))
+        site.events["stage"] = lambda: site.change_now(lambda shop: shop.add(run({"active": 1})))
+        return await site.restore(), site.store.live.read("CronJob", "shop/night")
+
+    result, restored = simulate(story)
+
+    assert not result.plan.protective_writes
+    assert restored["status"]["lastScheduleTime"] == RAN
+    (held_back,) = result.document().held_back
+    assert "ends unfinished" in held_back.meaning

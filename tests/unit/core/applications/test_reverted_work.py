@@ -346,6 +346,27 @@ def test_a_run_that_ends_after_the_plan(change, has_begun):
     assert [named in sentence for sentence, _ in releases] == ([True] if named else [])
 
 
+@pytest.mark.parametrize(
+    ("recorded", "written", "is_started"),
+    [
+        pytest.param(run("no pod"), [], True, id="still no pod"),
+        pytest.param(run("running"), [], False, id="a pod"),
+        pytest.param(run("running"), [b"/registry/secrets/shop/token"], True, id="a pod, and a new token"),
+        pytest.param(("Job", f"shop/night-{RUN_S}", run("running")[2]), [], True, id="a manual run"),
+        pytest.param(stored("Job", RUN, {}, STATUSES["running"]), [], True, id="a Job of no CronJob"),
+    ],
+)
+def test_a_run_that_has_no_pod_at_the_plan(recorded, written, is_started):
+    forecast, copy = protect(forecast_input([cron_job(1), *role()], [cron_job(2), run("no pod"), *role()]))
+    plan = plan_of(forecast)
+    changes = changed_work(plan.applications.restored, store([recorded]), [RUN])
+
+    work = later_jobs(plan, copy, changes, NOW_S, written)
+
+    copy = copy.with_changes(new_values(work.writes, copy, None))
+    assert (copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S) is is_started
+
+
 def test_the_kinds_without_a_status_are_those_of_the_schema():
     schema = read_schema()
     for type_name, struct in schema._kinds.items():
