@@ -318,7 +318,12 @@ _MESSAGES = {
     "ClaimConditions": "3 status ClaimStatus",
     "ClaimStatus": "4 conditions []Condition",
     "PodProbes": "2 spec ProbedSpec",
-    "ProbedSpec": "2 containers []ProbedContainer, 20 initContainers []ProbedContainer",
+    "ProbedSpec": "2 containers []ProbedContainer, 7 nodeSelector []TextEntry, 18 affinity AffinityToNodes, "
+    "20 initContainers []ProbedContainer",
+    "AffinityToNodes": "1 nodeAffinity NodeAffinity",
+    "NodeAffinity": "1 requiredDuringSchedulingIgnoredDuringExecution NodeSelector",
+    "NodeSelector": "1 nodeSelectorTerms []NodeSelectorTerm",
+    "NodeSelectorTerm": "1 matchExpressions []Requirement, 2 matchFields []Requirement",
     "ProbedContainer": "11 readinessProbe Probe, 22 startupProbe Probe",
     "Probe": "4 periodSeconds int32",  # the API server sets it in every probe
     "PodGates": "2 spec GatedSpec, 3 status GatedStatus",

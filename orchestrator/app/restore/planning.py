@@ -28,7 +28,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.later_work import with_later_work
-from orchestrator.core.applications.probes import nodes_without_probes
+from orchestrator.core.applications.probes import restartable_nodes
 from orchestrator.core.applications.scope import NO_EDITS, CopyScope, copy_scope
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.cluster import with_departed_workers
@@ -166,7 +166,7 @@ async def plan_forecast(
         disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
         if effects.placed and quorum_is_lost(cluster.inventory, facts_by_host):
-            pods = replace(pods, stalled_nodes=nodes_without_probes(effects.placed))
+            pods = replace(pods, stalled_nodes=restartable_nodes(effects.placed))
     writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
