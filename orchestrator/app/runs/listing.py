@@ -8,6 +8,7 @@ from copy import replace
 
 from orchestrator.adapters.runs.journal import read_journal
 from orchestrator.app.diagnosis.gather import diagnose_control_plane
+from orchestrator.app.runs.awaited import awaited_runs
 from orchestrator.app.runs.history import (
     RunState,
     build_run_state,
@@ -33,6 +34,7 @@ from orchestrator.core.report.runs.status import (
     RunStatus,
     StatusSummary,
     summarize_status,
+    with_awaited_tasks,
     with_exits,
     with_running_hook,
     with_unknown_hooks,
@@ -76,6 +78,8 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         plan, state.records, state.run_locks, state.undone_by, outage, cluster.clock.time(), down
     )
     summary = with_hook_choices(summary, cluster, plan, state)
+    if not (summary.is_open or state.undone_by) and state.run in awaited_runs(plan.inventory.cluster):
+        summary = with_awaited_tasks(summary, state.run)
     return RunStatus(
         plan,
         state.records,

@@ -178,8 +178,8 @@ class Site:
     async def restart_workers(self, policy="", *, dry_run=False):
         return await self._run(restart_workers, RestartRequest(policy, dry_run=dry_run))
 
-    async def status(self):
-        return await self._run(read_status, None)
+    async def status(self, run=None):
+        return await self._run(read_status, run)
 
     async def resume(self, run=None):
         return await self._run(aborting_if_stale(resume), ResumeRequest(run, None, RunOptions()))

@@ -9,7 +9,7 @@ from orchestrator.core.leaders.cloudnative_pg import FENCE_ANNOTATION
 from orchestrator.core.model.plan import parse_plan
 from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.text import format_utc
-from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError, UsageError
+from orchestrator.errors import HaltedError, NotConfirmedError, RefusedError, UsageError, suggest_command
 from tests.sim.commands.shop import Shop, begin_work, cron_job, finish_work, hide_servers, key_of, unix_time
 from tests.sim.commands.site import simulate
 from tests.sim.probes import PROBES
@@ -118,6 +118,24 @@ async def test_a_job_that_is_deleted_after_the_plan_waits_until_resume_sees_it_m
     assert mended.error is None
     assert not any("Job shop/pay" in entry.meaning for entry in mended.document().held_back)
     assert not site.store.live.read("Job", "shop/pay")["spec"]["suspend"]
+
+
+@story
+async def test_status_suggests_resume_until_the_operators_tasks_are_done(site):
+    begin_work(site.shop)
+    await site.back_up()
+    site.events["stage"] = lambda: delete(site, "shop/pay")
+    run = (await site.restore()).plan.run
+
+    waiting = (await site.status(run)).summary
+    site.store.write({key_of("Job", "shop/pay"): None})
+    assert (await site.resume(run)).error is None
+    done = (await site.status(run)).summary
+
+    assert "left tasks for you" in waiting.sentence
+    assert waiting.choices[0].step == suggest_command("resume", run)
+    assert "tasks" not in done.sentence
+    assert done.choices[0].step == suggest_command("runs")
 
 
 @story

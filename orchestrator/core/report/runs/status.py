@@ -121,6 +121,13 @@ def with_exits(summary: StatusSummary, exits: Mapping[str, str]) -> StatusSummar
     return replace(summary, sentence=printable(sentence), choices=choices)
 
 
+def with_awaited_tasks(summary: StatusSummary, run: str) -> StatusSummary:
+    """Add that a complete run has ended with exit code 21. The hosts do not record that."""
+    choice = OperatorChoice(suggest_command("resume", run), "checks those tasks again, and lists the ones that remain")
+    sentence = f"{summary.sentence}; it has left tasks for you (exit code 21)"
+    return replace(summary, sentence=sentence, choices=(choice, *summary.choices))
+
+
 def with_running_hook(summary: StatusSummary, plan: Plan, hook: RunningHook) -> StatusSummary:
     """Replace the commands that would be refused beside a hook."""
     again = suggest_command("status", plan.run)
