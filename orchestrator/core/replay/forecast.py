@@ -78,11 +78,12 @@ def _candidates(snapshot: SnapshotFacts, sources: Sequence[WalSource]) -> list[W
 
 
 def _amount(snapshot: SnapshotFacts, source: WalSource, live_revision: int | None) -> str | None:
+    """Return an upper bound, because a listing does not show damaged records."""
     assert source.end is not None
     entries = source.end[1] - (snapshot.consistent_index or 0)
     if not entries:
         return None
     if source.kind is WalPlace.LIVE and live_revision:
         revisions = live_revision - snapshot.revision
-        return pluralize(revisions, "revision") if revisions > 0 else None
-    return f"the writes in {pluralize(entries, 'log record')}"  # not every record is a write, or gets a revision
+        return f"up to {pluralize(revisions, 'revision')}" if revisions > 0 else None
+    return f"the writes in up to {pluralize(entries, 'log record')}"  # not every record is a write, or gets a revision

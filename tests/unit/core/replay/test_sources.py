@@ -49,9 +49,9 @@ def test_listing_skips_incomplete_directories():
 
 def test_hint_counts_revisions_if_a_member_runs_and_otherwise_entries():
     assert hint(IN_USE, live_revision=9) == (
-        "`--at end` would save 7 revisions, until 2030-01-31T14:00:00Z, from the WAL in m1:/wal"
+        "`--at end` would save up to 7 revisions, until 2030-01-31T14:00:00Z, from the WAL in m1:/wal"
     )
-    assert "may save the writes in 20 log records" in hint(LIVE)
+    assert "may save the writes in up to 20 log records" in hint(LIVE)
     assert hint(PURGED, ARCHIVE) == UNCERTAIN_HINT
     assert hint(LIVE, live_revision=2) == ""
 
@@ -71,7 +71,9 @@ def test_replay_is_consulted_if_a_restore_may_lie_in_between():
     rolled_back = replace(kept, begun_s=IN_USE.begun_s + 60)
     assert hint(IN_USE, rolled_back, live_revision=9) is None
     assert "7 revisions" in hint(IN_USE, kept, live_revision=9)
-    assert "the writes in 20 log records" in hint(replace(LIVE, owner=WalOwner("9", "c2")), kept, live_revision=1225)
+    assert "the writes in up to 20 log records" in hint(
+        replace(LIVE, owner=WalOwner("9", "c2")), kept, live_revision=1225
+    )
 
 
 def test_logged_hashes():
