@@ -4,7 +4,7 @@ The controller catches up on the latest slot since a CronJob's last run, within 
 decides for a run that the snapshot lacks:
 
     the run                                       the restore
-    or its CronJob was suspended or deleted       records it, and offers no command
+    or its CronJob was suspended or deleted       records it, and offers no command; see `unrenewed_harms`
     never had a pod                               lets it run
     could have written a reverted Secret          lets it run again, to renew a token
     could have written another reverted object    records it, and names the object
@@ -20,7 +20,12 @@ from orchestrator.core.applications.cron import Timetable, depends_on_controller
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces
 from orchestrator.core.applications.reverted_work import WorkAtStake
-from orchestrator.core.applications.run_outcomes import has_idle_successor, scheduled_run_outcome, was_scheduled
+from orchestrator.core.applications.run_outcomes import (
+    has_idle_successor,
+    is_withdrawn,
+    scheduled_run_outcome,
+    was_scheduled,
+)
 from orchestrator.core.model.applications import SCHEDULED_AGAIN, EffectKind, ProtectiveWrite, WriteKind
 from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
 from orchestrator.core.text import format_utc
@@ -63,6 +68,16 @@ def describe_renewal(work: RevertedWork) -> str:
     return f"on purpose: it may have renewed {', '.join(work.secrets)}, which the restore reverts"
 
 
+def unrenewed_harms(cron_job: str, work: RevertedWork) -> Iterator[Harm]:
+    """Name the Secrets of a CronJob that is still wanted, but whose withdrawn run the restore does not repeat."""
+    if work.secrets:
+        what = (
+            f"may have renewed {', '.join(work.secrets)}, which the restore reverts, and will not run until it is "
+            "next due, because someone has deleted or suspended its last run"
+        )
+        yield Harm(EffectKind.OLDER_CONFIGURATION, f"CronJob {cron_job}", what)
+
+
 def last_run_s(cron_job: Outline) -> int:
     return int(cron_job.status.lastScheduleTime.seconds or cron_job.metadata.creationTimestamp.seconds)
 
@@ -89,6 +104,8 @@ class _ScheduledCronJob:
         if harm:
             yield harm
         is_recorded = harm is not None and bool(harm.writes) and self.forecast_input.scope.protections
+        if run and self._is_only_run_withdrawn(run) and (is_recorded or not self._catch_up_slots(run)):
+            yield from unrenewed_harms(self.name, self._work_of(run))
         if self.forecast_input.has_old_job_controllers and not is_recorded:
             yield from self._backlog_harms(run)
 
@@ -154,11 +171,9 @@ class _ScheduledCronJob:
 
     def _run_harm(self, run: _Run) -> Harm | None:
         outcome = scheduled_run_outcome(self.forecast_input, self.traces, self.name, run.at_s)
-        work = RevertedWork()
-        if outcome is not RunOutcome.WITHDRAWN:
-            work = self.work.of("CronJob", self.name, is_recorded=self._is_recorded(run))
+        work = RevertedWork() if outcome is RunOutcome.WITHDRAWN else self._work_of(run)
         time = format_utc(run.at_s)
-        slots = list(filter(None, map(self._catch_up_s, self._timetables(run))))
+        slots = self._catch_up_slots(run)
         if not slots and (work.secrets or work.others):
             what = f"cannot repeat its run of {time}, because its `startingDeadlineSeconds` has passed"
             write = self._skip(run, outcome, (*work.secrets, *work.others))
@@ -169,6 +184,16 @@ class _ScheduledCronJob:
         if work.secrets:
             return Harm(EffectKind.RUNS_AGAIN, self.subject, f"{what}, {describe_renewal(work)}")
         return Harm(EffectKind.RUNS_AGAIN, self.subject, what, (self._skip(run, outcome, work.others),))
+
+    def _catch_up_slots(self, run: _Run) -> list[int]:
+        return list(filter(None, map(self._catch_up_s, self._timetables(run))))
+
+    def _is_only_run_withdrawn(self, run: _Run) -> bool:
+        outcome = scheduled_run_outcome(self.forecast_input, self.traces, self.name, run.at_s)
+        return outcome is RunOutcome.WITHDRAWN and not is_withdrawn(self.forecast_input, self.name)
+
+    def _work_of(self, run: _Run) -> RevertedWork:
+        return self.work.of("CronJob", self.name, is_recorded=self._is_recorded(run))
 
     def _is_recorded(self, run: _Run) -> bool:
         if self.live_object is None:

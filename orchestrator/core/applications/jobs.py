@@ -28,7 +28,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from copy import replace
 
-from orchestrator.core.applications.cron_jobs import describe_renewal, last_run_s
+from orchestrator.core.applications.cron_jobs import describe_renewal, last_run_s, unrenewed_harms
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.job_traces import JobTraces, has_ttl
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
@@ -127,6 +127,7 @@ class _UnfinishedJob:
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
         self.is_withdrawn = self._is_withdrawn()
+        self.work_at_stake = work
         self.work = self._reverted_objects(work)
 
     def _reverted_objects(self, work: WorkAtStake) -> RevertedWork:
@@ -163,6 +164,7 @@ class _UnfinishedJob:
             return
         if harm := self._repetition():
             yield harm
+            yield from self._unrenewed_harms(harm)
         if self.live_object and has_finished(self.live_object):
             return
         if self._was_suspended():
@@ -170,6 +172,11 @@ class _UnfinishedJob:
         if any(map(self._is_signalled, self.pods)):
             what = "will be interrupted by the restore, and may then be marked Complete without having finished"
             yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
+
+    def _unrenewed_harms(self, repetition: Harm) -> Iterator[Harm]:
+        is_held_back = self.is_withdrawn and bool(repetition.writes) and self.forecast_input.scope.protections
+        if is_held_back and self.cron_job and not is_withdrawn(self.forecast_input, self.cron_job):
+            yield from unrenewed_harms(self.cron_job, self.work_at_stake.of("CronJob", self.cron_job))
 
     def _suspended_harms(self) -> Iterator[Harm]:
         live_object = self.live_object

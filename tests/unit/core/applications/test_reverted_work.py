@@ -14,6 +14,7 @@ from orchestrator.core.applications.writes import new_values
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.protection import protection_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from orchestrator.core.report.runs.held_back import held_back_lines
 from orchestrator.kubernetes.declared import WITHOUT_STATUS
 from tests.unit.core.applications.objects import NOW_S, forecast_input, plan_of, protect, store, stored
@@ -214,6 +215,37 @@ def test_a_run_without_a_job_is_offered_unless_someone_has_deleted_it(spec, stat
 
     assert not is_repeated
     assert ("create job" in text) is is_offered
+
+
+@pytest.mark.parametrize(
+    "snapshot",
+    [
+        pytest.param([cron_job(1)], id="a later run"),
+        pytest.param([cron_job(1, startingDeadlineSeconds=60)], id="past its deadline"),
+        pytest.param(
+            [
+                cron_job(2),
+                stored("Job", RUN, {}, {"active": 1}, owner="CronJob night", creationTimestamp="2030-01-02T02:00:01Z"),
+            ],
+            id="a run in the snapshot",
+        ),
+    ],
+)
+@pytest.mark.parametrize(
+    ("live", "is_named"),
+    [
+        pytest.param([cron_job(2), secret(b"b")], True, id="renewed"),
+        pytest.param([cron_job(2), secret(b"a")], False, id="the same token"),
+        pytest.param([cron_job(2, suspend=True), secret(b"b")], False, id="a suspended CronJob"),
+    ],
+)
+def test_the_plan_names_a_token_that_a_deleted_run_does_not_renew(snapshot, live, is_named):
+    forecast, _ = protect(forecast_input([*snapshot, secret(b"a"), *role()], [*live, *role()], []))
+
+    text = "\n".join(text for _, text in summary_lines(plan_of(forecast)))
+
+    assert ("CronJob shop/night: may have renewed Secret shop/token" in text) is is_named
+    assert "create job" not in text
 
 
 @pytest.mark.parametrize("change", [RENEWALS["another value"], OTHER_WORK["Deployment shop/web"]])
