@@ -167,7 +167,7 @@ def test_plan_of_format_17_keeps_its_hash_and_all_its_encryption_keys():
     assert shorter.snapshot == plan.snapshot
 
 
-def test_backup_metadata_of_format_1_keeps_all_its_encryption_keys():
+def test_older_backup_metadata_keeps_all_its_encryption_keys():
     stored_with = {"secrets": ["aescbc key1", "identity"]}
     text = with_snapshot_keys("0.12.0", "backup.json", secret_keys=["aescbc key1"], stored_with=stored_with)
     assert read_backup_metadata(text).snapshot.stored_with == {"secrets": ("aescbc key1", "identity")}
@@ -221,7 +221,7 @@ def test_newer_attempt_in_a_journal_is_reported_and_skipped(tmp_path):
     assert (UPGRADE in unreadable["reason"], attempt["format"]) == (True, 1)
 
 
-@pytest.mark.parametrize("metadata", [b"{", b'{"format": 3}', b'{"format": 1}', b""])
+@pytest.mark.parametrize("metadata", [b"{", b'{"format": 2}', b'{"format": 1}', b""])
 def test_newer_backup_is_never_passed_over_silently(metadata):
     text = written_by("a8fcae3c", "backup.json")
     size_bytes = read_backup_metadata(text).file.size_bytes

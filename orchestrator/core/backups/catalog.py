@@ -29,8 +29,6 @@ SNAPSHOT_SUFFIX, METADATA_SUFFIX, SECRETS_SUFFIX = ".db", ".json", ".secrets.tar
 """The suffixes of a backup's files: the snapshot, its metadata, and the archive of the masters' secrets."""
 _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
-METADATA_FORMAT = 2
-"""Format 2 drops ``secret_keys`` from ``snapshot``. A schedule never recorded them, and still writes format 1."""
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
 
@@ -83,7 +81,6 @@ class _CommonMetadata(Frozen):
 class BackupMetadata(_CommonMetadata):
     """The metadata of a backup that the `backup` command has taken and verified."""
 
-    format: int = METADATA_FORMAT
     snapshot: SnapshotFacts
 
     @field_validator("snapshot", mode="before")
@@ -175,7 +172,7 @@ def read_backup_metadata(text: bytes) -> BackupMetadata | ScheduledBackupMetadat
     """Parse a metadata file, whether the `backup` command or a scheduled backup wrote it. Raises FormatError."""
     if estimate_model_memory(text) > MAX_PARSE_MEMORY_BYTES:
         raise FormatError("too large")
-    document = load_stored(text, newest=METADATA_FORMAT)
+    document = load_stored(text, newest=1)
     snapshot = document.get("snapshot")
     if isinstance(snapshot, dict) and "revision" in snapshot:
         return validate_stored(BackupMetadata, document)

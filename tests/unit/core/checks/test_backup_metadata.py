@@ -109,7 +109,8 @@ def test_invalid_metadata_is_rejected(text: bytes) -> None:
         read_backup_metadata(text)
 
 
-def test_metadata_has_format_2_and_no_secret_keys() -> None:
+def test_metadata_has_format_1_without_secret_keys() -> None:
+    """That key was always optional. Older releases share the store, and would refuse a new number."""
     written = format_metadata(backup_metadata())
-    assert '"format":2,' in written
+    assert '"format":1,' in written
     assert "secret_keys" not in written
