@@ -53,7 +53,7 @@ class Amendment:
             values |= dict.fromkeys(_COMPACTION_KEYS, revision_key(self.compacted_revision))
             writer.add_bucket(_META, sorted(values.items()))
         meta_pages = writer.finish(transaction)
-        return meta_pages, database.buffer[len(meta_pages) : meta.size_bytes], b"".join(added)
+        return meta_pages, database.buffer[len(meta_pages) : meta.size_bytes], *added
 
     def parse(self, body: memoryview) -> ParsedSnapshot:
         """Return what `read_body` would for the joined ``file_parts``, but read only the added pages."""

@@ -213,6 +213,8 @@ def _in_live_data(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[
         with forecast_input.failures.examining(f"Pod {name}"):
             if name in running or live.shares(forecast_input.snapshot, "Pod", name):
                 continue
+            if name not in groups.unbound and live.has_same_value(forecast_input.snapshot, "Pod", name):
+                continue
             pod = live.get("Pod", name)
             if pod is None or has_ended(pod) or (pod.spec.nodeName, pod.metadata.uid) in known:
                 continue
