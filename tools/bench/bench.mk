@@ -1,5 +1,5 @@
 # Each benchmark prints its results; docs/benchmarks.md has the current ones.
-# make bench-commands  CPU and memory of the commands at two sizes, beside their peers (TEAMS=30 is a quick try; SHAPE=custom)
+# make bench-commands  CPU and memory of the commands at two sizes, beside their peers (TEAMS=30 is a quick try; SHAPE=custom or batch)
 # make bench-services  failed requests to Services: orchestrator, a manual restore, deleting the same pods (ROUNDS, VARIANTS)
 # make bench-disks     downtime of applications whose disks a restore moves back, against Kubernetes' own move
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)

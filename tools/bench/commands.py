@@ -1,7 +1,8 @@
 """`make bench-commands`: the CPU time and the peak memory of the commands at two sizes, beside their peers.
 
-    TEAMS     namespaces at the large size (500); the small size has a tenth
-    SHAPE     `ordinary` workloads, or large `custom` resources (ordinary)
+    TEAMS     namespaces at the large size (500, or 600 for `batch`); the small size has a tenth
+    SHAPE     `ordinary` workloads, large `custom` resources, or `batch` for only `backup` and `plan` (ordinary)
+    HOSTS     `no` omits the commands from `init` on, which take most of the time (yes)
 
 LAPTOP_PROGRAM measures another release.
 """
@@ -21,7 +22,8 @@ from harness.real.hosts import log_progress
 from harness.real.loopback import ControlPlane
 from harness.snapshots import BINARIES, ETCD, ETCDUTL
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from tools.bench.commands_hosts import measure_on_hosts
+from tools.bench.commands_batch import BATCH_TEAMS, backup_and_plan, batch_table
+from tools.bench.commands_hosts import every_command, measure_on_hosts
 from tools.bench.commands_recording import SHAPES, record_team
 from tools.bench.commands_workload import Files, generate, team_name
 from tools.bench.etcd_replay import measure_etcd
@@ -87,7 +89,7 @@ def measure_on_files(files: Files, kind: str) -> Iterator[Measurement]:
     yield Measurement("`changes --deleted -n NS`", ours("changes", wal, "--deleted", _NAMESPACE))
 
 
-def measure_sizes(directory: Path, shape: str, sizes: Sequence[int]) -> list[list[Measurement]]:
+def measure_sizes(directory: Path, shape: str, sizes: Sequence[int], *, with_hosts: bool) -> list[list[Measurement]]:
     files = {}
     recoveries = {}
     with ControlPlane(directory, build_kubernetes(Versions())) as plane:
@@ -96,10 +98,19 @@ def measure_sizes(directory: Path, shape: str, sizes: Sequence[int]) -> list[lis
             files[teams] = generate(directory / str(teams), recording, teams)
             print(f"{teams:,} teams: {describe_size(files[teams])}", flush=True)
             recoveries[teams] = list(measure_recovery(files[teams], plane))
-    return [
-        [*measure_on_files(files[teams], SHAPES[shape]), *recoveries[teams], *measure_on_hosts(recording, teams)]
-        for teams in sizes
-    ]
+    columns = []
+    for teams in sizes:
+        column = [*measure_on_files(files[teams], SHAPES[shape]), *recoveries[teams]]
+        if with_hosts:
+            column += measure_on_hosts(every_command, recording, teams)
+        columns.append(column)
+    return columns
+
+
+def measure_batch(directory: Path, teams: int) -> list[Measurement]:
+    with ControlPlane(directory, build_kubernetes(Versions())) as plane:
+        recording = record_team(plane, "batch")
+    return measure_on_hosts(backup_and_plan, recording, teams)
 
 
 def describe_size(files: Files) -> str:
@@ -126,16 +137,22 @@ def _cells(usage: ProcessUsage) -> str:
 
 
 def main() -> int:
-    teams = int(os.environ.get("TEAMS") or 500)
     shape = os.environ.get("SHAPE") or "ordinary"
+    default_teams = BATCH_TEAMS if shape == "batch" else 500
+    teams = int(os.environ.get("TEAMS") or default_teams)
+    with_hosts = os.environ.get("HOSTS") != "no"
     if teams < 30 or shape not in SHAPES:
         print(f"error: expected at least 30 TEAMS, and these variables:\n{__doc__}", file=sys.stderr)
         return 2
     load_before = load_average()
     compileall.compile_dir(Path(orchestrator.__file__).parent, quiet=1)  # as an installation does
     with tempfile.TemporaryDirectory() as directory:
-        small, large = measure_sizes(Path(directory), shape, (teams // 10, teams))
-    print("", *table(small, large), "", describe_machine(load_before), sep="\n")
+        if shape == "batch":
+            lines = batch_table(measure_batch(Path(directory), teams))
+        else:
+            small, large = measure_sizes(Path(directory), shape, (teams // 10, teams), with_hosts=with_hosts)
+            lines = table(small, large)
+    print("", *lines, "", describe_machine(load_before), sep="\n")
     return 0
 
 

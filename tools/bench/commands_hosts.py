@@ -13,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 import asyncssh
@@ -37,17 +38,19 @@ _CONFIRMED = ("--confirm", NAME)
 _INVENTORY = "orchestrator.yml"
 _PAUSED_EXIT_CODE = 10
 
+Scenario = Callable[[Cluster, Recording, int], Awaitable[list[Measurement]]]
 
-def measure_on_hosts(recording: Recording, teams: int) -> list[Measurement]:
+
+def measure_on_hosts(scenario: Scenario, recording: Recording, teams: int) -> list[Measurement]:
     with tempfile.TemporaryDirectory(dir="/var/tmp") as directory:  # a plan refuses hosts whose files are in memory
         exchange = Path(directory, "exchange")
-        exchange.write_bytes(pickle.dumps((recording, teams)))
+        exchange.write_bytes(pickle.dumps((scenario, recording, teams)))
         subprocess.run([*LAPTOP_NAMESPACES, sys.executable, "-m", __name__, exchange], check=True)
         measurements: list[Measurement] = pickle.loads(exchange.read_bytes())
     return measurements
 
 
-class _Operator:
+class Operator:
     """Runs commands on the demo's laptop, and keeps their measurements."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -59,11 +62,11 @@ class _Operator:
         self.measurements.append(Measurement(f"`{name}`", await self.run(*name.split(), *options)))
 
     async def run(self, *arguments: str) -> ProcessUsage:
-        usage = await self._measure_process(str(PROGRAM), *arguments)
+        usage = await self.measure_process(str(PROGRAM), *arguments)
         log_progress(f"{usage.cpu_s:.1f} s of CPU: {shlex.join(arguments)}")
         return usage
 
-    async def _measure_process(self, *argv: str) -> ProcessUsage:
+    async def measure_process(self, *argv: str) -> ProcessUsage:
         environment = laptop.environment(self._cluster)
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
         return await asyncio.to_thread(measure_command, list(argv), environment, self._cluster.laptop)
@@ -71,7 +74,7 @@ class _Operator:
     async def measure_backup(self) -> None:
         endpoint = f"--endpoints=https://{self._master.address}:{etcd.PORT}"
         credentials = ("--cacert=ca.crt", "--cert=client.crt", "--key=client.key")
-        peer = await self._measure_process(str(ETCDCTL), endpoint, *credentials, "snapshot", "save", "peer.db")
+        peer = await self.measure_process(str(ETCDCTL), endpoint, *credentials, "snapshot", "save", "peer.db")
         before_s = await self._scripts_cpu_s()
         usage = await self.run("backup", "--to", "backups")
         self.measurements.append(Measurement("`backup`", usage, "`etcdctl snapshot save`", peer))
@@ -137,27 +140,27 @@ class _Operator:
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
-def _write(member: etcd.Member, writes: dict[bytes, bytes | None]) -> None:
+def write_keys(member: etcd.Member, writes: dict[bytes, bytes | None]) -> None:
     member.put({key.decode(): value for key, value in writes.items() if value is not None})
     deleted = [key.decode() for key, value in writes.items() if value is None]
     if deleted:
         member.call("/v3/kv/txn", {"success": [delete_operation(key) for key in deleted]})
 
 
-async def _measure(cluster: Cluster, recording: Recording, teams: int) -> list[Measurement]:
-    await DemoScenario(cluster, keys=0).bring_up()
+async def stop_etcd(cluster: Cluster) -> None:
+    await cluster.run(cluster.masters[0], f"systemctl stop kublr kublr-kubelet && {LIST_ETCD} -q | xargs docker rm -f")
+
+
+async def every_command(cluster: Cluster, recording: Recording, teams: int) -> list[Measurement]:
     master = cluster.masters[0]
     member = cluster.member(master)
-    for team in range(teams):
-        await asyncio.to_thread(_write, member, dict(recording.objects_of(team)))
-
-    operator = _Operator(cluster)
+    operator = Operator(cluster)
     await operator.measure("init", f"root@{master.address}", "--name", NAME)
     await operator.measure_backup()
     await operator.measure("backup list", "backups")
     await operator.measure_fleet()
     for team in range(0, teams, _BUSY_SHARE):
-        await asyncio.to_thread(_write, member, dict(recording.day_of(team)))
+        await asyncio.to_thread(write_keys, member, dict(recording.day_of(team)))
     await operator.measure("check")
 
     source = ("--snapshot", str(next(cluster.laptop.glob("backups/*.db"))), "--override", "quorum-healthy")
@@ -173,7 +176,7 @@ async def _measure(cluster: Cluster, recording: Recording, teams: int) -> list[M
     await operator.measure_jobs()
     await operator.measure("backup status")
 
-    await cluster.run(master, f"systemctl stop kublr kublr-kubelet && {LIST_ETCD} -q | xargs docker rm -f")
+    await stop_etcd(cluster)
     await operator.measure("salvage", "--to", "salvaged.db")
 
     # These come last, because more runs would give `salvage` more kept data to read.
@@ -189,8 +192,13 @@ async def _measure(cluster: Cluster, recording: Recording, teams: int) -> list[M
 
 async def _main(exchange: Path) -> None:
     cluster = Cluster(NamespaceSite(exchange.parent, hosts(NamespaceSite.subnet, masters=1, workers=1)))
+    scenario, recording, teams = pickle.loads(exchange.read_bytes())
     try:
-        measurements = await _measure(cluster, *pickle.loads(exchange.read_bytes()))
+        await DemoScenario(cluster, keys=0).bring_up()
+        member = cluster.member(cluster.masters[0])
+        for team in range(teams):
+            await asyncio.to_thread(write_keys, member, dict(recording.objects_of(team)))
+        measurements = await scenario(cluster, recording, teams)
     finally:
         await cluster.switch_off()
     exchange.write_bytes(pickle.dumps(measurements))

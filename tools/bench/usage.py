@@ -18,11 +18,12 @@ _SHOWN_BYTES = 3000
 
 @dataclass(frozen=True, slots=True)
 class ProcessUsage:
-    """The resources of one process. ``anonymous_bytes`` is the peak in /proc/PID/status."""
+    """The resources of one process. The sizes are peaks, and ``resident_bytes`` includes mapped files."""
 
     wall_s: float
     cpu_s: float
     anonymous_bytes: int
+    resident_bytes: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,13 +51,15 @@ def measure_command(
 
 def _measure(argv: list[str], environment: Mapping[str, str], cwd: Path | None, output: IO[bytes]) -> ProcessUsage:
     started = time.monotonic()
-    peaks = [0]
+    anonymous = [0]
+    resident = [0]  # `ru_maxrss` would begin with the size of this process
     process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=environment, cwd=cwd)
     ended = threading.Event()
 
     def watch() -> None:
         while not ended.wait(SAMPLE_S):
-            peaks.append(anonymous_bytes(process.pid))
+            anonymous.append(anonymous_bytes(process.pid))
+            resident.append(_status_bytes(process.pid, "VmHWM:"))
 
     watcher = threading.Thread(target=watch)
     watcher.start()
@@ -67,13 +70,17 @@ def _measure(argv: list[str], environment: Mapping[str, str], cwd: Path | None, 
     watcher.join()
     if process.returncode:
         raise subprocess.CalledProcessError(process.returncode, argv)
-    return ProcessUsage(wall_s, usage.ru_utime + usage.ru_stime, max(peaks))
+    return ProcessUsage(wall_s, usage.ru_utime + usage.ru_stime, max(anonymous), max(resident))
 
 
 def anonymous_bytes(pid: int) -> int:
-    """Return RssAnon of a process (proc(5), /proc/pid/status); 0 if it has ended or not started."""
+    return _status_bytes(pid, "RssAnon:")
+
+
+def _status_bytes(pid: int, label: str) -> int:
+    """Return a size from /proc/PID/status; 0 if the process has ended or not started."""
     try:
         status = Path(f"/proc/{pid}/status").read_text()
     except OSError:
         return 0
-    return next((int(line.split()[1]) * 1024 for line in status.splitlines() if line.startswith("RssAnon:")), 0)
+    return next((int(line.split()[1]) * 1024 for line in status.splitlines() if line.startswith(label)), 0)
