@@ -14,9 +14,11 @@ PROGRAM = cli.load_all_commands()
 SHARED_FLAGS = (
     "--inventory",
     "--identity",
+    "--wal",
     "--dry-run",
     "--override",
     "--confirm",
+    "--without",
     "--destroyed",
     "--volumes-done",
     "--steps",
