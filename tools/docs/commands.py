@@ -14,6 +14,7 @@ PROGRAM = cli.load_all_commands()
 SHARED_FLAGS = (
     "--inventory",
     "--identity",
+    "--at",
     "--wal",
     "--dry-run",
     "--override",
