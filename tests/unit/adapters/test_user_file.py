@@ -27,7 +27,7 @@ OTHER_READERS = {
     # They read the program's own files.
     *("adapters/build.py", "adapters/objects/kubectl.py", "adapters/objects/kubernetes_schema.py"),
     *("adapters/rehearsal/etcd.py", "adapters/runs/journal.py", "adapters/runs/local_command.py"),
-    *("adapters/templates.py", "app/runs/notify.py", "app/runs/run_journal.py"),
+    *("adapters/templates.py", "app/runs/notify.py", "app/runs/run_journal.py", "adapters/runs/hook_process.py"),
 }
 
 

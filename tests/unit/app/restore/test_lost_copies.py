@@ -1,6 +1,7 @@
 """The plan names the copies of the data that may have writes which it lacks."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 from orchestrator.app.diagnosis import gather
@@ -21,15 +22,14 @@ async def advise(monkeypatch, *, is_rebuild):
     monkeypatch.setattr(advice, "needs_diagnosis", lambda _: True)
     checked = Mock(preflight=Mock(findings=()), source=Mock(salvaged_from=""), scan=Mock(facts=snapshot_facts()))
     checked.prepared.needs_diagnosis = not is_rebuild
-    plan = Mock(findings=(), lost=("nothing that is in the WALs",))
-    await advice.with_advice(plan, checked, Mock())
-    return plan.model_copy.call_args.kwargs["update"]
+    plan = SimpleNamespace(findings=(), lost=("nothing that is in the WALs",))
+    return await advice.with_advice(plan, checked, Mock())
 
 
 async def test_salvage_of_a_restored_member_loses_the_writes_of_the_original(monkeypatch):
-    assert (await advise(monkeypatch, is_rebuild=False))["lost"][0] == "any write that only master-1:/old has"
+    assert (await advise(monkeypatch, is_rebuild=False)).lost[0] == "any write that only master-1:/old has"
 
 
 async def test_rebuild_warns_of_data_that_was_saved_elsewhere(monkeypatch):
-    (warning,) = (await advise(monkeypatch, is_rebuild=True))["findings"]
+    (warning,) = (await advise(monkeypatch, is_rebuild=True)).findings
     assert warning.what.startswith("master-1:/old may have writes")
