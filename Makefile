@@ -29,7 +29,7 @@ Measure (see docs/benchmarks.md):
   make bench-commands  CPU time and memory of the commands, at two sizes; TEAMS=30 is a quick try
   make bench-real      the outage of a restore; also bench-disks, -transfer, -objects, -plan, -wal
   make bench-services  failed requests to Services, against a manual restore
-  make bench-disaster  recovery from a lost quorum, against a script; MS=100 for a distant laptop
+  make bench-disaster  recovery from a lost quorum, against a script: MASTERS=1 DOWN_S=70; MS=100 adds a delay
   make bench-wide      many workers behind a bastion, over a thin and a fast uplink: WORKERS=24 MS=100 MBIT_S=0.5
 Maintain:
   make docs            the site: build/site/index.html; docs-reference and docs-pictures regenerate tracked files
