@@ -89,7 +89,9 @@ def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys
     assert screen.endswith(f"next: orchestrator resume -i prod-1.yml {run.plan.run}\n")
 
 
-def test_the_manual_shows_the_whole_screen_after_a_crash(capsys):
+def test_the_manual_shows_the_whole_screen_after_a_crash(capsys, monkeypatch):
+    log = Path("/home/ops/.local/state/orchestrator/log/20261122t031005z-4711.log")
+    monkeypatch.setattr("orchestrator.cli.exit.log_path", lambda: log)
     pod = "wiki-7677745666-z299x"
     reason = f"pod {pod} is crashing: container wiki, exit code 1, 5 restarts"
     wiki = MissingWorkload(
