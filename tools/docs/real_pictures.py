@@ -1,5 +1,6 @@
 """Draw the README's pictures from commands that run on a terminal against real Kubernetes."""
 
+import re
 import shlex
 import shutil
 import sys
@@ -38,6 +39,7 @@ def type_command(laptop: Laptop, command: str, answer: str = "") -> list[Text]:
         if window.end():
             raise RuntimeError(window.seen.decode())
     output = window.seen.decode().replace(str(laptop.home), SHOWN_HOME)
+    output = re.sub(r"\S+/(?=etcd:)", "", output)  # the image's registry
     return [Text(f"$ {command}", "bold"), *screen_lines(output)]
 
 
