@@ -309,7 +309,9 @@ async def test_refusal_over_two_keys_prints_the_command_that_extracts_the_archiv
 
     assert refusal is not None
     assert "could no longer read 1 object" in refusal.message
-    script = f"umask 0; age() {{ {AGE_DECRYPT} }}; {render_after()(refusal.tasks[0].step)}"
+    # An ordinary user who runs the tests stands in for the master's root, and has no sudo.
+    command = render_after()(refusal.tasks[0].step).replace("sudo sh -c", "sh -c")
+    script = f"umask 0; age() {{ {AGE_DECRYPT} }}; {command}"
     printed = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True).stdout
     copy = Path(printed.strip())
     assert copy.read_text() == configuration(rule(OLD_KEY))
