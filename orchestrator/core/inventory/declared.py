@@ -196,7 +196,7 @@ class WorkerPolicy(Frozen):
     restart: Restart = Field(
         default=Restart.IF_NEEDED,
         description="reboot, pods (restart the kubelet and every container), services (the kubelet alone), "
-        "if-needed (the kubelet, unless it already sees the restored data), or none. "
+        "if-needed (the kubelet, if it is slow to see the restored data), or none. "
         "Default: if-needed, or services with kublr, or pods without a revision bump.",
     )
     max_failures: WholeNumber = Field(

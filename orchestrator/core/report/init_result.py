@@ -55,7 +55,7 @@ class InitResult(Summary, Suggesting):
         else:
             yield (
                 "chose",
-                "`restart: if-needed`: a restore restarts only the kubelets that do not see the restored data",
+                "`restart: if-needed`: a restore restarts only the kubelets that are slow to see the restored data",
             )
         for sentence in draft.left_out:
             yield "ignored", sentence
