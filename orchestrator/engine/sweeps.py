@@ -20,6 +20,10 @@ class _HostSweep:
     pause_s: float
     next_at_s: float
 
+    def may_repeat(self, now_s: float) -> bool:
+        """Return whether the pause is over, and the sweep has ended without losing its host."""
+        return now_s >= self.next_at_s and self.task.done() and self.task.result() is None
+
 
 @dataclass(slots=True)
 class Sweeps:
@@ -31,13 +35,13 @@ class Sweeps:
     _latest: dict[str, _HostSweep] = field(default_factory=dict)
 
     def start(self, barrier: Probe, verdict: ProbeVerdict) -> None:
-        """Sweep the hosts that the barrier waits for. The pause doubles, because the cause may be another one."""
+        """Sweep the hosts that the barrier waits for. The pause doubles, because a sweep may not help."""
         if verdict.answer is not ProbeAnswer.NO:
             return
         now_s = self.clock.monotonic()
         for host in verdict.reasons:
             latest = self._latest.get(host)
-            if latest and (now_s < latest.next_at_s or not latest.task.done() or latest.task.result()):
+            if latest and not latest.may_repeat(now_s):
                 continue
             if steps := sweep_steps(self.actions.plan, barrier, host):
                 pause_s = 2 * latest.pause_s if latest else SWEEP_PAUSE_S

@@ -75,9 +75,8 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
 async def _await_applications(cluster: Cluster, run: CompletedRun, disks: RunDisks) -> ApplicationHealth | None:
     if not run.served or not run.served.fully_queried:
         reason = "workloads and webhooks: no API server could be queried"
-        if not (
-            ready_workloads(run.plan) or disks.written or disks.work.writes or disks.work.gaps or disks.lacking_keys
-        ):
+        has_later_changes = disks.written or disks.work.writes or disks.work.gaps or disks.lacking_keys
+        if not (ready_workloads(run.plan) or has_later_changes):
             return None
         return _with_later_writes(ApplicationHealth(unchecked=(reason,)), disks)
     title = f"wait up to {format_duration(LIMIT_S)} for ready workloads; Ctrl-C skips the wait"
