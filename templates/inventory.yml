@@ -16,7 +16,7 @@ policies:
 {% if restart == "services" %}
     restart: services   # restarts kubelet; `reboot` reboots each machine, without a drain
 {% else %}
-    restart: if-needed   # restarts kubelet unless it has caught up; `reboot` reboots each machine, without a drain
+    restart: if-needed   # restarts kubelet if it is slow to catch up; `reboot` reboots each machine, without a drain
 {% endif %}
 {% if batch != 1 %}
     # Pods keep running through a restore. A rollback restarts them too, so a batch must be a share that you can spare.

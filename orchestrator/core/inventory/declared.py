@@ -68,8 +68,8 @@ class Restart(StrEnum):
     """How a worker is restarted after the restore.
 
     `reboot` reboots the machine. `pods` restarts its services and the containers of its pods. `services` restarts only
-    the services, and stops the pods that are not in the snapshot. `if-needed` does that only where kubelet has not
-    caught up with the restore. `none` does not touch any worker.
+    the services, and stops the pods that are not in the snapshot. `if-needed` does that only where kubelet is slow
+    to see the restored data. `none` does not touch any worker.
     """
 
     REBOOT = "reboot"
