@@ -12,8 +12,9 @@ from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from tests.e2e.lab import truth
 from tests.e2e.lab.releases import BACKUPS, REMOVE_SCHEDULE, STATE
 
-RELEASE_0_12_0 = "e3e56d4f"
-RELEASE_0_13_0 = "b9e3d4ae"
+LAST_RELEASES = {"0.13.0": "b9e3d4ae", "14b25d40": "14b25d40"}
+RELEASES = {"0.11.0": "3c7f977e", "0.12.0": "e3e56d4f", **LAST_RELEASES}
+last_releases = pytest.mark.parametrize("commit", LAST_RELEASES.values(), ids=LAST_RELEASES)
 
 
 def abandoned_run(scene, commit, words, *options):
@@ -51,47 +52,52 @@ def assert_resumed(scene, run):
     assert succeeds(scene, "report")["is_complete"]
 
 
-@pytest.mark.parametrize(
-    ("commit", "options"),
-    [("9e0ddb8e", ()), ("3c7f977e", ("-v",)), (RELEASE_0_12_0, ("-v",)), (RELEASE_0_13_0, ("-v",))],
-    ids=["0.2.0", "0.11.0", "0.12.0", "0.13.0"],
-)
-def test_run_of_a_numbered_release_is_resumed_and_finished(scene, commit, options):
-    assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", *options))
+@pytest.mark.parametrize("commit", RELEASES.values(), ids=RELEASES)
+def test_run_of_a_release_is_resumed_and_finished(scene, commit):
+    assert_resumed(scene, abandoned_run(scene, commit, "keep.copy acting", "-v"))
     scene.assert_restored()
 
 
-def test_interrupted_run_of_0_12_0_is_aborted(scene):
-    abandoned_run(scene, RELEASE_0_12_0, "keep.copy acting", "-v")
+def test_run_of_0_2_0_is_resumed_and_finished(scene):
+    assert_resumed(scene, abandoned_run(scene, "9e0ddb8e", "keep.copy acting"))
+    scene.assert_restored()
+
+
+@last_releases
+def test_interrupted_run_is_aborted(scene, commit):
+    abandoned_run(scene, commit, "keep.copy acting", "-v")
     succeeds(scene, "abort", "--confirm", "lab")
     scene.assert_as_before()
 
 
-def test_complete_run_of_0_12_0_is_rolled_back(scene):
-    restored = with_release(scene.laptop, RELEASE_0_12_0).run(*scene.restore)
+@last_releases
+def test_complete_run_is_rolled_back(scene, commit):
+    restored = with_release(scene.laptop, commit).run(*scene.restore)
     assert restored.code == 0, restored
     succeeds(scene, "rollback", "--confirm", "lab")
     scene.assert_as_before()
 
 
-def test_saved_plan_of_0_12_0_is_applied(scene, tmp_path):
+@last_releases
+def test_saved_plan_is_applied(scene, commit, tmp_path):
     saved = tmp_path / "restore.plan"
-    planned = with_release(scene.laptop, RELEASE_0_12_0).run("plan", *scene.restore[1:-2], "-o", saved)
+    planned = with_release(scene.laptop, commit).run("plan", *scene.restore[1:-2], "-o", saved)
     assert planned.code == 0, planned
     applied = scene.other.run("apply", saved, "--confirm", "lab")
     assert applied.code == 0, applied
     scene.assert_restored()
 
 
-def test_schedule_of_0_12_0_is_read_and_renewed(scene):
-    older = with_release(scene.laptop, RELEASE_0_12_0)
+@pytest.mark.parametrize(("release", "older_format"), [("0.12.0", 5), ("0.13.0", 6), ("14b25d40", 6)])
+def test_schedule_is_read_and_renewed(scene, release, older_format):
+    older = with_release(scene.laptop, RELEASES[release])
     schedule = ("backup", "schedule", "--folder", BACKUPS, "--confirm", "lab")
     first = MASTERS[0].name
     read_format = ["grep", "^# format:", f"{STATE}/backup-lab.sh"]
     try:
         installed = older.run(*schedule, "-i", scene.inventory)
         assert installed.code == 0, installed
-        assert scene.lab.exec(first, read_format).strip() == "# format: 5"
+        assert scene.lab.exec(first, read_format).strip() == f"# format: {older_format}"
         for master in MASTERS:
             if scene.lab.succeeds(master.name, read_format):
                 scene.lab.exec(master.name, ["systemctl", "start", "orchestrator-backup-lab"])
