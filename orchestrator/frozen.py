@@ -1,8 +1,7 @@
 """The base classes of every pydantic model that is stored in a file, or printed with `--json`."""
 
 import json
-from collections.abc import Mapping
-from typing import Annotated, Any, Literal, Self, get_origin, override
+from typing import Annotated, Any, Literal, get_origin, override
 
 from pydantic import BaseModel, ConfigDict, GetPydanticSchema, PlainSerializer
 
@@ -34,13 +33,6 @@ class Frozen(BaseModel):
             # A field with rules of its own is one that people write, and they want to see every fault.
             if get_origin(field.annotation) and not field.metadata:
                 field.metadata.append(GetPydanticSchema(lambda source, handler: _failing_fast(handler(source))))
-
-    @override
-    def model_copy(self, *, update: Mapping[str, Any] | None = None, deep: bool = False) -> Self:
-        """Raise TypeError for an unknown field, which pydantic would accept and then leave out of the JSON."""
-        if update and (unknown := update.keys() - type(self).model_fields.keys()):
-            raise TypeError(f"{type(self).__name__} has no field {', '.join(sorted(unknown))}")
-        return super().model_copy(update=update, deep=deep)
 
 
 def canonical_json(model: BaseModel) -> str:

@@ -6,8 +6,10 @@ import signal
 
 import pytest
 from hypothesis import HealthCheck, settings
+from pydantic import BaseModel
 
 from harness import programs
+from orchestrator.frozen import Frozen
 from tests.support.screens import clock, printed  # noqa: F401 - fixtures
 
 pytest.register_assert_rewrite("tests.e2e.lab.scene")
@@ -27,6 +29,16 @@ settings.register_profile(
     "steady", max_examples=30, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow]
 )
 settings.load_profile("steady")
+
+
+def _copy_known_fields(model, *, update=None, deep=False):
+    """mypy does not read the tests, and pydantic would accept a misspelt field, so that a case would test nothing."""
+    if update and (unknown := update.keys() - type(model).model_fields.keys()):
+        raise TypeError(f"{type(model).__name__} has no field {', '.join(sorted(unknown))}")
+    return BaseModel.model_copy(model, update=update, deep=deep)
+
+
+Frozen.model_copy = _copy_known_fields
 
 
 def pytest_sessionstart():

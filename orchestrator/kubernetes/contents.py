@@ -13,6 +13,7 @@ from copy import replace
 from datetime import datetime
 
 from orchestrator.etcd.live import MAX_VALUE_HEADER_BYTES, read_value
+from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.fields import (
     ENCRYPTED_PREFIX,
@@ -113,16 +114,16 @@ class Contents(Frozen):
     unreadable: int
     tenants: dict[str, int]
 
-    @property
-    def cluster_facts(self) -> dict[str, object]:
-        """The description of the snapshot's cluster, as fields for ``etcd.snapshot.SnapshotFacts``."""
-        return {
-            "kube_system_uid": self.kube_system_uid,
-            "newest_renewal_utc": self.newest_renewal_utc,
-            "api_servers": self.master_leases,
-            "nodes": self.nodes,
-            "stored_with": self.encryption_by_resource,
-        }
+    def with_cluster_facts(self, facts: SnapshotFacts) -> SnapshotFacts:
+        """Return etcd's facts about this snapshot, completed with those about its Kubernetes cluster."""
+        return replace(
+            facts,
+            kube_system_uid=self.kube_system_uid,
+            newest_renewal_utc=self.newest_renewal_utc,
+            api_servers=self.master_leases,
+            nodes=self.nodes,
+            stored_with=self.encryption_by_resource,
+        )
 
     @property
     def encryption_by_resource(self) -> dict[str, tuple[str, ...]]:
@@ -165,7 +166,7 @@ class Contents(Frozen):
 class ContentsReader:
     """Builds a ``Contents`` from the live keys: call ``add`` for each key, then ``result``.
 
-    PVs and PVCs take most of the time. A caller that needs only the prefix and the ``cluster_facts`` can skip them.
+    PVs and PVCs take most of the time. A caller that needs only the prefix and `with_cluster_facts` can skip them.
     """
 
     def __init__(self, *, skips_volumes: bool = False) -> None:

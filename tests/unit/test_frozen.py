@@ -1,6 +1,7 @@
-"""The base class of the models."""
+"""Copies of models."""
 
 import ast
+from copy import replace
 
 import pytest
 
@@ -9,13 +10,15 @@ from tools.release import ROOT
 
 
 @pytest.mark.parametrize("build", [builders.plan, builders.inventory, builders.snapshot_facts])
-def test_copy_refuses_a_misspelt_field(build):
+def test_a_test_cannot_misspell_a_field(build):
     with pytest.raises(TypeError, match="has no field revison"):
-        build().model_copy(update={"revison": 1})
+        replace(build(), revison=1)
 
 
-def test_every_model_inherits_that_check():
+def test_mypy_sees_every_changed_field():
+    """It checks the arguments of `copy.replace`, but not the dictionary of `model_copy`."""
     texts = [path.read_text() for path in (ROOT / "orchestrator").rglob("*.py")]
-    trees = [ast.parse(text) for text in texts if "BaseModel" in text]
-    classes = [node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.ClassDef)]
-    assert [node.name for node in classes if "BaseModel" in map(ast.unparse, node.bases)] == ["Frozen"]
+    trees = [ast.parse(text) for text in texts if "model_copy" in text]
+    calls = [node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call) and node.keywords]
+    copies = {ast.unparse(call.func) for call in calls if ast.unparse(call.func).endswith(".model_copy")}
+    assert copies == {"super().model_copy"}

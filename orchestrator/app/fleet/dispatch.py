@@ -73,9 +73,9 @@ async def run_fleet(request: FleetRequest, session: Session) -> FleetResult:
         tasks = build_tasks(request.action, request.clusters, request.etcd, request.file.parent)
         executor, jobs = dask_executor(request.scheduler, session.reporter), request.jobs or len(tasks)
     else:
-        local = {"identity": str(request.identity or ""), "host_timeout": session.host_timeout}
+        identity = str(request.identity or "")
         tasks = build_tasks(request.action, request.clusters, request.etcd)
-        tasks = tuple(task.model_copy(update=local) for task in tasks)
+        tasks = tuple(replace(task, identity=identity, host_timeout=session.host_timeout) for task in tasks)
         executor = LocalProcesses(partial(execute_task, render=request.render))
         jobs = request.jobs or default_job_count(request.action)
         for task in tasks:

@@ -145,19 +145,20 @@ class _Wait:
         self.has_ended = False
 
     def health(self) -> ApplicationHealth:
-        rest = {
-            "failing_webhooks": self.failing_webhooks,
-            "unchecked": tuple(self.unchecked),
-            "dead_disk_nodes": tuple(sorted(self.dead_disk_nodes)),
-            "reset_delays": tuple(self.reset_delays),
-            "released": tuple(self.released),
-            "blind_nodes": tuple(self.blind_nodes),
-            "waited_s": self.clock.monotonic() - self.began_s,
-        }
         # A failure may pass until the wait ends. And it is old, unless the plan knows which workloads were ready.
         counts_failures = self.has_ended and bool(ready_workloads(self.plan))
         summary = summarize(self.total, self.shortfalls.values(), counts_failures=counts_failures)
-        return _with_later_writes(summary.model_copy(update=rest), self.disks)
+        health = replace(
+            summary,
+            failing_webhooks=self.failing_webhooks,
+            unchecked=tuple(self.unchecked),
+            dead_disk_nodes=tuple(sorted(self.dead_disk_nodes)),
+            reset_delays=tuple(self.reset_delays),
+            released=tuple(self.released),
+            blind_nodes=tuple(self.blind_nodes),
+            waited_s=self.clock.monotonic() - self.began_s,
+        )
+        return _with_later_writes(health, self.disks)
 
     async def find_mended(self) -> None:
         health = self.health()

@@ -87,7 +87,7 @@ def _read_newer_objects(path: Path, snapshot: SnapshotFacts) -> OutlineStore | N
     release_mapped_pages()
     database = open_database(path, reader)
     contents = reader.result()
-    data = database.facts.model_copy(update=contents.cluster_facts)
+    data = contents.with_cluster_facts(database.facts)
     if data.kube_system_uid != snapshot.kube_system_uid or is_older(data, snapshot):
         return None
     return index_outlines(database.keys, contents.prefix.encode())

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
+from copy import replace
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -65,9 +66,8 @@ async def write_copy(
     parsed = amendment.parse(file[: body_bytes(len(file))])
     plaintexts = {key: value and scan.outlines.decrypt(value, key) for key, value in values.items()}
     contents = scan.contents.with_changes(plaintexts, amendment.superseded.keys())
-    described = {"sha256": sha256, "size_bytes": len(file), "hashed": True, "managed_by": scan.facts.managed_by}
-    facts = parsed.facts.model_copy(update=contents.cluster_facts | described)
-    return SentSnapshot(path, facts, parsed.keys, contents)
+    facts = replace(parsed.facts, sha256=sha256, size_bytes=len(file), hashed=True, managed_by=scan.facts.managed_by)
+    return SentSnapshot(path, contents.with_cluster_facts(facts), parsed.keys, contents)
 
 
 async def repeat_copy(session: Session, plan: Plan, base: Path) -> Path:

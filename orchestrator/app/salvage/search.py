@@ -278,7 +278,7 @@ def _read(path: Path, *, allow_unhashed: bool) -> ParsedSnapshot:
 
 
 def _with_cluster_facts(snapshot: ParsedSnapshot, reader: ContentsReader) -> ParsedSnapshot:
-    return replace(snapshot, facts=snapshot.facts.model_copy(update=reader.result().cluster_facts))
+    return replace(snapshot, facts=reader.result().with_cluster_facts(snapshot.facts))
 
 
 def _seconds(time_utc: str | None) -> float:

@@ -78,7 +78,7 @@ async def scan_snapshot(cluster: Cluster, path: Path, overrides: frozenset[str])
     nodes = settings.nodes.values()
     addresses = dict.fromkeys(contents.nodes, "") | {node.name: node.address for node in nodes}
     managed_by = tuple(sorted({node.managed_by for node in nodes if node.managed_by}))
-    facts = snapshot.facts.model_copy(update=contents.cluster_facts | {"managed_by": managed_by})
+    facts = replace(contents.with_cluster_facts(snapshot.facts), managed_by=managed_by)
     return SnapshotScan(facts, contents, index, snapshot, addresses, settings, outlines)
 
 

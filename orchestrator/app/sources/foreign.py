@@ -63,5 +63,5 @@ def _describe(path: Path) -> ForeignSnapshot:
     root_ca = RootCaReader()
     settings = SettingsReader()
     facts = open_snapshot(path, contents, root_ca, settings, allow_unhashed=True).facts
-    facts = facts.model_copy(update=contents.result().cluster_facts)
+    facts = contents.result().with_cluster_facts(facts)
     return ForeignSnapshot(facts, root_ca.sha256, settings.result().kubernetes_versions)

@@ -175,4 +175,4 @@ def verify_download(part: Path, *consumers: KeyConsumer) -> SnapshotFacts:
         if error.fault is SnapshotFault.UNHASHED:
             raise SnapshotJobError(error.without_path) from error
         raise SnapshotJobError(error.reason) from error  # a new snapshot has no other copy to suggest
-    return facts.model_copy(update=reader.result().cluster_facts)
+    return reader.result().with_cluster_facts(facts)

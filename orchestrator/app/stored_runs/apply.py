@@ -182,9 +182,8 @@ def _comparable_inventory(inventory: Inventory, ignored: Collection[str]) -> str
     The paths of SSH files differ between laptops. The Node name and the kubeconfig are discovered on each host, and may
     differ between two queries.
     """
-    varying = {"key": None, "known_hosts": (), "config": None, "node": ""}
     hosts = tuple(
-        host.model_copy(update={**varying, "paths": replace(host.paths, kubeconfig="")})
+        replace(host, key=None, known_hosts=(), config=None, node="", paths=replace(host.paths, kubeconfig=""))
         for host in inventory.hosts
         if host.name not in ignored
     )

@@ -6,6 +6,7 @@ a second forecast, whose writes are made before the controllers start.
 
 import re
 from collections.abc import Collection, Iterator, Mapping
+from copy import replace
 from typing import NamedTuple
 
 from orchestrator.core.applications.cron_jobs import cron_job_harms, last_run_s
@@ -58,17 +59,17 @@ def with_later_work(
 ) -> Parking:
     """Say what the masters must record. Nothing changes without a quorum."""
     restored = forecast.applications.restored
-    changes: dict[str, object] = {}
     if restored and parking.had_quorum:
-        changes["volumes_since"] = parking.revision
+        parking = replace(parking, volumes_since=parking.revision)
         if scope.protections and (restored.jobs or restored.cron_jobs):
-            changes["jobs_since"] = parking.revision
-            changes["writable_resources"] = _recorded_resources(restored, forecast)
+            resources = _recorded_resources(restored, forecast)
+            parking = replace(parking, jobs_since=parking.revision, writable_resources=resources)
     if forecast.deferred:
         # The revisions of two histories cannot be compared.
         is_after_restore = forecast.placement is not None and forecast.placement.is_after_restore
-        changes["volumes_since"] = 0 if is_after_restore else min(snapshot_revision, parking.revision)
-    return parking.model_copy(update=changes)
+        since = 0 if is_after_restore else min(snapshot_revision, parking.revision)
+        parking = replace(parking, volumes_since=since)
+    return parking
 
 
 def _recorded_resources(restored: RestoredObjects, forecast: ApplicationForecast) -> tuple[str, ...]:

@@ -137,7 +137,7 @@ class DataSummaryReader:
         self._versions[_interned(path[:-1])] = _VERSION.pack(mod_revision, zlib.crc32(pair), content)
 
     def result(self, facts: SnapshotFacts) -> DataSummary:
-        facts = facts.model_copy(update=self._contents.result().cluster_facts)
+        facts = self._contents.result().with_cluster_facts(facts)
         return DataSummary(facts, len(self._versions), self._digest, self._versions, self._kube_system_created_s)
 
 

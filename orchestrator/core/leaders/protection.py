@@ -72,7 +72,7 @@ class LeaderPlanner:
         decided = []
         writes: list[ProtectiveWrite] = []
         for found in find_leaders(self.snapshot, failures):
-            leader = _with(found, obstacle="its objects cannot be read")  # this stays if the decision fails
+            leader = replace(found, obstacle="its objects cannot be read")  # this stays if the decision fails
             with failures.examining(found.subject):
                 leader, own_writes = planner._for_database(found)._decide(found)
                 writes += own_writes
@@ -101,21 +101,21 @@ class LeaderPlanner:
         leader = compare_leader(found, record, self.evidence)
         system = SYSTEMS[leader.system]
         if record and record.is_fenced:
-            return _with(leader, action=LeaderAction.FENCED), ()
+            return replace(leader, action=LeaderAction.FENCED), ()
         if self.reverts_volumes:
-            return _with(leader, action=LeaderAction.REVERTED), ()
+            return replace(leader, action=LeaderAction.REVERTED), ()
         if not isinstance(system, PostgresSystem):
-            return _with(leader, obstacle=f"that is not supported for {system.name}"), ()
+            return replace(leader, obstacle=f"that is not supported for {system.name}"), ()
         if record is None:
-            return _with(leader, obstacle="its objects cannot be read"), ()
+            return replace(leader, obstacle="its objects cannot be read"), ()
         if obstacle := self.evidence.site_change(leader, record):
-            return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle), ()
+            return replace(leader, state=LeaderState.CHANGED, obstacle=obstacle), ()
         if obstacle := self.evidence.identity_change(leader, record):
             if len(leader.instances) == 1:  # it has no replica to rewind
-                return _with(leader, state=LeaderState.UNKNOWN, obstacle=obstacle), ()
-            leader = _with(leader, state=LeaderState.CHANGED, obstacle=obstacle)
+                return replace(leader, state=LeaderState.UNKNOWN, obstacle=obstacle), ()
+            leader = replace(leader, state=LeaderState.CHANGED, obstacle=obstacle)
         if not any(f"{leader.namespace}/{name}" in self.snapshot.names("Pod") for name in leader.instances):
-            return _with(leader, obstacle="it has no pods in the snapshot"), ()  # a fence could not be released
+            return replace(leader, obstacle="it has no pods in the snapshot"), ()  # a fence could not be released
         if leader.obstacle is None:
             leader = self._with_obstacle(leader)
         return self._edit(system, leader, record)
@@ -124,13 +124,13 @@ class LeaderPlanner:
         """Return the protected leader if its writes are possible and allowed, or else the leader as it was found."""
         protected, writes = self._protect(system, leader, record)
         if lacks_key(writes, self.snapshot, None):
-            return _with(leader, obstacle="its objects are encrypted at rest, and the key is missing"), ()
+            return replace(leader, obstacle="its objects are encrypted at rest, and the key is missing"), ()
         if record.is_paused:
-            return _with(leader, obstacle="it is paused in the snapshot"), ()
+            return replace(leader, obstacle="it is paused in the snapshot"), ()
         try:
             new_values(writes, self.snapshot, None)
         except ObjectError:
-            return _with(leader, obstacle="its objects cannot be read"), ()
+            return replace(leader, obstacle="its objects cannot be read"), ()
         if not record.leader and self._has_same_records(leader):  # its election is stuck, with or without a restore
             return leader, ()
         if protected.action is LeaderAction.FENCED:
@@ -143,13 +143,13 @@ class LeaderPlanner:
         if len(leader.instances) == 1:  # it has no replica that could be promoted
             return leader, ()
         if not leader.actual and self.evidence.is_disputed(leader):
-            leader = _with(leader, is_disputed=True)
+            leader = replace(leader, is_disputed=True)
         elif leader.state is LeaderState.UNKNOWN and self._is_confirmed_by_record(leader):
             return leader, ()
         if self.scope.protections:
-            return _with(leader, action=LeaderAction.FENCED), writes
+            return replace(leader, action=LeaderAction.FENCED), writes
         if leader.state is LeaderState.UNCHANGED:
-            return _with(leader, state=LeaderState.UNKNOWN), ()  # it is gone, and its successor may lag
+            return replace(leader, state=LeaderState.UNKNOWN), ()  # it is gone, and its successor may lag
         return leader, ()
 
     def _live_record(self, leader: Leader) -> LeaderRecord | None:
@@ -176,7 +176,7 @@ class LeaderPlanner:
         candidates = sorted(self.evidence.candidates_of(leader))
         if missing := [name for name in candidates if not self._is_in_snapshot(leader, name)]:
             obstacle = f"the snapshot lacks the pod or the PV of {join_names(missing)}"
-            return _with(leader, state=LeaderState.CHANGED, obstacle=obstacle)
+            return replace(leader, state=LeaderState.CHANGED, obstacle=obstacle)
         return leader
 
     def _protect(self, system: PostgresSystem, leader: Leader, record: LeaderRecord) -> _Protected:
@@ -186,17 +186,17 @@ class LeaderPlanner:
         may_fail_over = bool(record.synchronous) and not self._pods_named(leader, leader.actual)
         has_unknown_standby = may_fail_over and live is None
         if leader.obstacle or not leader.actual or has_unknown_standby:
-            return _with(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
+            return replace(leader, action=LeaderAction.FENCED), list(system.fence(self.snapshot, leader))
         writes: list[ProtectiveWrite] = []
         synchronous = live.synchronous if live else None
         has_other_standby = may_fail_over and synchronous != record.synchronous
         if leader.state is not LeaderState.UNCHANGED or has_other_standby:
             actual = LeaderRecord(leader.actual, self.evidence.timeline_of(leader), synchronous=synchronous)
-            leader = _with(leader, action=LeaderAction.KEPT)
+            leader = replace(leader, action=LeaderAction.KEPT)
             writes += system.keep(self.snapshot, leader, actual)
         if self._needs_delay(system, leader, record):
             must_restart = self._may_start_late(leader)
-            leader = _with(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
+            leader = replace(leader, old_failover_delay_s=record.failover_delay_s, must_restart=must_restart)
             writes.append(system.delay_failover(leader))
         return leader, writes
 
@@ -278,10 +278,6 @@ class LeaderPlanner:
         return [pod for pod in self.evidence.pods.get(leader.subject, ()) if pod.name == instance]
 
 
-def _with(leader: Leader, **changes: object) -> Leader:
-    return leader.model_copy(update=changes)
-
-
 def is_endangered(leader: Leader) -> bool:
     """Return whether a database's last writes are at stake, and only the operator can say where they are."""
     if leader.is_disputed:
@@ -358,6 +354,6 @@ def leaders_after_rollback(leaders: Sequence[Leader], evidence: LeaderEvidence) 
         record = LeaderRecord(leader.recorded or "")
         compared = compare_leader(leader, record, evidence.without_leftovers(leader, record, unready=()))
         action = leader.action if leader.action is LeaderAction.REVERTED else LeaderAction.NONE
-        yield _with(
+        yield replace(
             compared, action=action, obstacle=None, is_disputed=False, old_failover_delay_s=None, must_restart=False
         )

@@ -60,7 +60,9 @@ def unchecked(name: Check, host: str, what: str, remedy: str) -> Finding:
 
 def on_hosts(finding: Finding, hosts: Sequence[str]) -> Finding:
     """Return a copy of the finding that applies to all of these hosts, for a cause that they share."""
-    return finding.model_copy(update={"host": hosts[0]} if len(hosts) == 1 else {"hosts": tuple(hosts)})
+    if len(hosts) == 1:
+        return replace(finding, host=hosts[0])
+    return replace(finding, hosts=tuple(hosts))
 
 
 def apply_overrides(finding: Finding, overrides: frozenset[str]) -> Finding:

@@ -39,8 +39,8 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     new_warnings = left_out_warnings(inventory, plan.strategy, plan.members)
     lost = (*(text for text in plan.lost if not is_left_out_warning(text, plan)), *new_warnings)
     phases = drop_waits_without_quorum(plan.kind, inventory, phases)
-    changes = {"inventory": inventory, "phases": phases, "facts": facts, "lost": lost}
-    return plan.model_copy(update=changes | ({"format": PLAN_FORMAT} if plan.can_run else {}))
+    reduced = replace(plan, inventory=inventory, phases=phases, facts=facts, lost=lost)
+    return replace(reduced, format=PLAN_FORMAT) if plan.can_run else reduced
 
 
 def is_left_out_warning(text: str, plan: Plan) -> bool:

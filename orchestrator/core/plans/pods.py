@@ -89,10 +89,10 @@ class PodStopPlanner:
                 index = next((index for index, step in enumerate(steps) if step.id == stops_runtime), len(steps))
                 steps.insert(index, self._master_step(host))
         pod_steps = tuple(map(self._holding_step, self._hosts_with_live_kubelet))
-        changes = {"steps": tuple(steps), "pod_steps": pod_steps, "note": self._note()}
+        title = phase.title
         if pods_stopped_in_outage(self.inventory, self.pod_listing):
-            changes["title"] = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to terminate"
-        return phase.model_copy(update=changes)
+            title = f"stop etcd, and give newer pods up to {format_duration(self._limit_s)} to terminate"
+        return replace(phase, title=title, steps=tuple(steps), pod_steps=pod_steps, note=self._note())
 
     def _holding_step(self, host: Host) -> Step:
         title = "terminate the newer pods that must not run twice; if there are any, keep kubelet stopped"

@@ -174,8 +174,10 @@ class ServicePlanner:
         The queries of the ``others`` probes are included in the result.
         """
         probe = merge_probes(*others, probe_all(machines, self.down_query))
-        dwell = {} if self.quorum_is_lost else {"dwell_s": timeouts.STOPPED_DWELL_S, "since": PhaseName.DOWN}
-        return probe.model_copy(update={"wait_s": timeouts.STOPPED_WAIT_S, **dwell})
+        probe = replace(probe, wait_s=timeouts.STOPPED_WAIT_S)
+        if self.quorum_is_lost:
+            return probe
+        return replace(probe, dwell_s=timeouts.STOPPED_DWELL_S, since=PhaseName.DOWN)
 
     # --- shared by both phases --------------------------------------------------------------------------
 

@@ -33,10 +33,10 @@ def with_take_over(
     for phase in phases:
         if phase.name is PhaseName.CLAIM:
             title = f"take over every master from run {run}, which then cannot continue"
-            changes = {"title": title, "steps": tuple(_run_lock_from(step, run) for step in phase.steps)}
+            steps = tuple(_run_lock_from(step, run) for step in phase.steps)
+            changed.append(replace(phase, title=title, steps=steps))
         else:
-            changes = {"steps": (*first_steps.get(phase.name, ()), *phase.steps)}
-        changed.append(phase.model_copy(update=changes))
+            changed.append(replace(phase, steps=(*first_steps.get(phase.name, ()), *phase.steps)))
     return tuple(changed)
 
 

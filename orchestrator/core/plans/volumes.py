@@ -140,7 +140,8 @@ def with_hook_masters(step: Step, masters: Sequence[str]) -> Step:
     if not isinstance(step.act, Hook | LocalHook):
         return step
     env = step.act.env | {MASTERS_ENV: " ".join(masters)}
-    return replace(step, act=step.act.model_copy(update={"env": env}))
+    hook = step.act.__replace__(env=env)  # mypy cannot infer the type of `replace` for a union
+    return replace(step, act=hook)
 
 
 def with_current_limits(planned: VolumesHook, current: Volumes | VolumesHook | None) -> VolumesHook:
@@ -171,8 +172,8 @@ def with_current_hook(plan: Plan, inventory: Inventory) -> Plan:
 def _with_limits(step: Step, policy: VolumesHook) -> Step:
     if not isinstance(step.act, Hook | LocalHook):
         return step
-    act = step.act.model_copy(update={"timeout_s": policy.timeout_s})
-    return replace(step, act=act, rerunnable=policy.rerunnable)
+    hook = step.act.__replace__(timeout_s=policy.timeout_s)
+    return replace(step, act=hook, rerunnable=policy.rerunnable)
 
 
 def describe_changed_hook(plan: Plan, inventory: Inventory) -> str | None:

@@ -1,5 +1,7 @@
 """The operator's choices that a stored plan records, as the options of a suggested command."""
 
+from copy import replace
+
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.plan import Plan
@@ -48,15 +50,22 @@ def restore_choices(plan: Plan) -> dict[str, Change]:
 
 def with_choices_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with what `restore_choices` needs to know about the restore that it undoes."""
-    fields = ("snapshot_path", "overrides", "replay", "strategy", "tool", "settings", "rebuild")
-    return undo.model_copy(update={name: getattr(restore, name) for name in fields})
+    return replace(
+        undo,
+        snapshot_path=restore.snapshot_path,
+        overrides=restore.overrides,
+        replay=restore.replay,
+        strategy=restore.strategy,
+        tool=restore.tool,
+        settings=restore.settings,
+        rebuild=restore.rebuild,
+    )
 
 
 def with_overrides_of(restore: Plan, undo: Plan) -> Plan:
     """Return the undo with the overrides and settings that the restore needs again, to take over from the undo."""
     overrides = tuple(name for name in restore.overrides if name != Check.QUORUM_HEALTHY)
-    kept = {name: getattr(restore, name) for name in ("settings", "rebuild")}
-    return undo.model_copy(update={"overrides": overrides, **kept})
+    return replace(undo, overrides=overrides, settings=restore.settings, rebuild=restore.rebuild)
 
 
 def absent_hosts(plan: Plan) -> list[str]:

@@ -88,10 +88,9 @@ def _without_starting_them(target: UndoTarget, phase: Phase) -> Phase:
         barrier = None
     steps = tuple(step for step in phase.steps if not _starts_any(step, rebuilt))
     pod_steps = tuple(step for step in phase.pod_steps if step.host not in rebuilt)
-    changes: dict[str, object] = {"steps": steps, "pod_steps": pod_steps, "barrier": barrier}
+    phase = replace(phase, steps=steps, pod_steps=pod_steps, barrier=barrier)
     if phase.name is PhaseName.START:
-        changes["title"] = "lift the hold, and start only the masters that have their own files"
-    phase = phase.model_copy(update=changes)
+        phase = replace(phase, title="lift the hold, and start only the masters that have their own files")
     return without_quorum_wait(phase) if target.plan.rebuilds_quorum else phase
 
 

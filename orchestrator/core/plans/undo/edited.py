@@ -51,20 +51,19 @@ def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[st
     overrides = [name for name in plain.overrides if name != Check.LEADER_CHANGED]  # that one was the restore's
     if accepted:
         overrides.append(Check.LEADER_CHANGED)
-    return copy.model_copy(
-        update={
-            "kind": PlanKind.ROLLBACK,
-            "undoes": plain.undoes,
-            "baseline": plain.baseline,  # from before the old data was read, which may have taken minutes
-            "phases": phases,
-            "files": scripts_used_by(phases, scripts),
-            "findings": findings,
-            "overrides": tuple(overrides),
-            "settings": plain.settings,
-            "rebuild": plain.rebuild,
-            "applications": replace(copy.applications, ready_before=copy.applications.ready),
-            "lost": (*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
-        }
+    return replace(
+        copy,
+        kind=PlanKind.ROLLBACK,
+        undoes=plain.undoes,
+        baseline=plain.baseline,  # from before the old data was read, which may have taken minutes
+        phases=phases,
+        files=scripts_used_by(phases, scripts),
+        findings=findings,
+        overrides=tuple(overrides),
+        settings=plain.settings,
+        rebuild=plain.rebuild,
+        applications=replace(copy.applications, ready_before=copy.applications.ready),
+        lost=(*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
     )
 
 

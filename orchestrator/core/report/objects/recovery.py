@@ -4,6 +4,7 @@ The output, text or JSON, lists objects and fields. Only an undo shows values, a
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Literal, override
@@ -33,7 +34,7 @@ from orchestrator.core.report.objects.undo import (
 )
 from orchestrator.core.report.output import Lines, Suggesting, Summary
 from orchestrator.core.text import ShellLine, pluralize, truncate_list
-from orchestrator.errors import Change, NextStep, OrchestratorError, suggest_command
+from orchestrator.errors import Change, NextStep, OrchestratorError, Render, suggest_command
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -273,6 +274,18 @@ def recovery_result_lines(recovery: RecoveryPlan, outcome: RecoveryOutcome) -> I
     yield from (("failed", line) for line in _reason_lines({**failed, **foreseen}))
 
 
+def _with_undo(document: RecoveryDocument, report: UndoReport, render: Render) -> RecoveryDocument:
+    return replace(
+        document,
+        delete_commands=report.delete_commands(),
+        kept=report.kept(),
+        left_writes=report.left_writes(),
+        neighbours=report.neighbours(render),
+        further_undos=tuple(report.further_undos(render)),
+        unclassified=tuple(map(kubectl_name, report.undo.unclassified)),
+    )
+
+
 def recovery_json(
     snapshot: str, cluster: str, recovery: RecoveryPlan, outcome: RecoveryOutcome | None = None
 ) -> RecoveryDocument:
@@ -412,15 +425,18 @@ class RecoveryResult(Summary, Suggesting):
     @override
     def document(self) -> RecoveryDocument:
         document = recovery_json(self.snapshot, self.cluster, self.plan, self.outcome)
-        added: dict[str, object] = {"replay": self.replay, "kept_snapshot": self.kept}
-        if self.cleanup and not self.cleanup.is_deleted:
-            added["kept_snapshot"] = self.cleanup.path
         if self.undo:
-            added |= self.undo.document_parts(self.render)
-        added["endangered"] = tuple(map(kubectl_name, self.endangered))
-        added["claim_commands"] = tuple(self._text(step) for steps in self.pvc_steps for step in steps.commands)
-        added["claim_preconditions"] = tuple(text for steps in self.pvc_steps for text in steps.preconditions)
-        added["steps"] = tuple(
-            ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps
+            document = _with_undo(document, self.undo, self.render)
+        kept_snapshot = self.kept
+        if self.cleanup and not self.cleanup.is_deleted:
+            kept_snapshot = self.cleanup.path
+        steps = tuple(ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps)
+        return replace(
+            document,
+            replay=self.replay,
+            kept_snapshot=kept_snapshot,
+            endangered=tuple(map(kubectl_name, self.endangered)),
+            claim_commands=tuple(self._text(step) for steps in self.pvc_steps for step in steps.commands),
+            claim_preconditions=tuple(text for steps in self.pvc_steps for text in steps.preconditions),
+            steps=steps,
         )
-        return document.model_copy(update=added)

@@ -131,16 +131,16 @@ class UndoReport:
     def lines(self, cluster: str, render: Render, *, is_plan: bool) -> Iterator[tuple[str, str]]:
         if is_plan:
             yield from self._scope_lines(render)
-        if kept := self._kept():
+        if kept := self.kept():
             yield "keep", f"the action created {pluralize(len(kept), 'object')} that may be in use"
             yield from (("", line) for line in truncate_list([f"{one.object}: {one.why}" for one in kept]))
-        if commands := self._delete_commands():
+        if commands := self.delete_commands():
             count = pluralize(len(self.created) - len(kept), "object")
             yield "not deleted", f"to delete {count} that the action created in {cluster}:"
             yield from (("", ShellLine(command)) for command in commands)
 
     def further_lines(self, render: Render) -> Iterator[tuple[str, str]]:
-        for further in self._further_undos(render):
+        for further in self.further_undos(render):
             names = ", ".join(truncate_list(further.objects))
             yield "not reverted", f"{names}: {further.why}:"
             yield "", ShellLine(further.undo)
@@ -149,7 +149,7 @@ class UndoReport:
         if self.undo.unclassified:
             yield "unclassified", f"a person or a controller wrote {_names(self.undo.unclassified)}"
             yield "", "if it was a controller, the undo will revert the object, but not its external effects"
-        for number, left in enumerate(self._left_writes()):
+        for number, left in enumerate(self.left_writes()):
             names = "" if left.why is LeftBecause.ROUTINE else f": {', '.join(truncate_list(left.objects))}"
             why = "to temporary objects" if left.why is LeftBecause.TEMPORARY else left.why
             yield "" if number else "not undone", f"{pluralize(left.writes, 'write')} {why}{names}"
@@ -165,7 +165,7 @@ class UndoReport:
             yield "not checked", f"the CRD may have pruned fields of {_names(unknown)}"
             yield "", "their earlier values are unknown; --snapshot BACKUP may have them"
 
-    def _further_undos(self, render: Render) -> Iterator[FurtherUndo]:
+    def further_undos(self, render: Render) -> Iterator[FurtherUndo]:
         def further(revisions: RevisionRange, keys: Iterable[ObjectKey], why: str, step: NextStep) -> FurtherUndo:
             objects = tuple(map(kubectl_name, keys))
             return FurtherUndo(revisions=str(revisions), why=why, objects=objects, undo=render(step))
@@ -193,16 +193,6 @@ class UndoReport:
             "the CRD was reverted, but the fields that it pruned are still missing", _suggest_objects_undo(effects[-1])
         )
 
-    def document_parts(self, render: Render) -> dict[str, object]:
-        return {
-            "delete_commands": self._delete_commands(),
-            "kept": self._kept(),
-            "left_writes": self._left_writes(),
-            "neighbours": self._neighbours(render),
-            "further_undos": tuple(self._further_undos(render)),
-            "unclassified": tuple(map(kubectl_name, self.undo.unclassified)),
-        }
-
     def next_step(self, plan: RecoveryPlan) -> NextStep | None:
         """Suggest a look at the first conflict. `--replace` would lose that change, so it is not suggested."""
         if self.undo.pruning.causes:
@@ -217,10 +207,10 @@ class UndoReport:
         unnamed = [f"{kubectl_resource(item.key)}/{item.key.name}" for item in plan.items if item.obstacle == "unnamed"]
         return suggest_variant("recover", *unnamed) if unnamed else None
 
-    def _kept(self) -> tuple[KeptObject, ...]:
+    def kept(self) -> tuple[KeptObject, ...]:
         return tuple(KeptObject(object=kubectl_name(key), why=why) for key, why in self.created.items() if why)
 
-    def _left_writes(self) -> tuple[LeftWrites, ...]:
+    def left_writes(self) -> tuple[LeftWrites, ...]:
         left = self.undo.left
         return tuple(
             LeftWrites(why=why, writes=left[why].total(), objects=tuple(map(kubectl_name, left[why])))
@@ -228,7 +218,7 @@ class UndoReport:
             if left.get(why)
         )
 
-    def _neighbours(self, render: Render) -> tuple[NeighbourEntry, ...]:
+    def neighbours(self, render: Render) -> tuple[NeighbourEntry, ...]:
         return tuple(
             NeighbourEntry(
                 revisions=str(one.revisions),
@@ -240,7 +230,7 @@ class UndoReport:
             for one in self.undo.neighbours
         )
 
-    def _delete_commands(self) -> tuple[str, ...]:
+    def delete_commands(self) -> tuple[str, ...]:
         """Return a command for each namespace. Cluster-wide objects come last, because they may contain the others."""
         by_namespace: dict[str, list[str]] = {}
         for key in sorted(self.created, key=lambda key: not key.namespace):
