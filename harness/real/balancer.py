@@ -110,6 +110,8 @@ def _saved_image() -> bytes:
     root.file("usr/sbin/haproxy", Path(program).read_bytes(), 0o755)
     for library in re.findall(r"(/\S+) \(0x", run(["ldd", program])):
         root.file(library.lstrip("/"), Path(library).read_bytes(), 0o755)
+    # Without its cache, the loader searches only the default directories, and misses a newer GCC's libstdc++.
+    root.file("etc/ld.so.cache", Path("/etc/ld.so.cache").read_bytes(), 0o644)
     run(["docker", "import", "-", _IMAGE], root.finish())
     with tempfile.TemporaryDirectory() as folder:
         saved = Path(folder, "image.tar")
