@@ -37,6 +37,7 @@ from orchestrator.core.runs.phases import (
     give_back_steps,
     has_changed_anything,
     waits_for_operator,
+    without_pause_start,
 )
 from orchestrator.core.runs.progress import (
     barrier_error,
@@ -243,13 +244,13 @@ class Coordinator:
         for host in stopped:
             self.remotes[host].warm_up()
         await self._late_masters.write_markers()
-        missed = missed_phases(self.plan, records)
-        for phase in missed:
+        reached = without_pause_start(records)
+        for phase in missed_phases(self.plan, reached):
             if without_late(phase, self._late_masters.hosts).steps:
                 await self._run_without_late(phase)
         self._recorder.discard_etcd_stop_time()
         recheck = None if has_changed_anything(self.plan, all_records(records)) else self.recheck
-        for phase in self.plan.phases[next_phase(self.plan, records) :]:
+        for phase in self.plan.phases[next_phase(self.plan, reached) :]:
             self._raise_if_stop_requested()
             if recheck and phase is first_change(self.plan):
                 await recheck.finish()

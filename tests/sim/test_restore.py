@@ -6,6 +6,7 @@ import pytest
 
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.model.step_name import PhaseName
+from orchestrator.errors import HaltedError
 from tests.sim import remote
 from tests.sim.baseline import baseline
 from tests.sim.clock import FOREVER_S
@@ -226,6 +227,22 @@ def test_no_master_starts_after_a_restore_db_changed_in_the_pause() -> None:
     scenario = run_scenario(inventory=WITH_PAUSE, during_pause=touch, max_laptops=2)
     assert not scenario.is_done
     assert [violation for violation in scenario.violations if "never finishes" not in violation] == []
+
+
+@pytest.mark.parametrize("master", range(3))
+def test_resume_repairs_a_restore_db_that_changed_in_an_unconfirmed_pause(master: int) -> None:
+    unanswered = [HaltedError("nobody is at the terminal")]
+
+    def halt_once(world: World) -> None:
+        if unanswered:
+            raise unanswered.pop()
+
+    def touch(world: World) -> None:
+        world.masters[master].disk.write(RESTORE_DB, b"another")
+
+    scenario = run_scenario(inventory=WITH_PAUSE, during_pause=halt_once, between=touch, max_laptops=2)
+    assert scenario.errors == ["HaltedError", ""]
+    assert scenario.violations == []
 
 
 def test_damaged_staged_snapshot_is_copied_again(sample: Sampler) -> None:

@@ -50,7 +50,7 @@ Theory of operation
 10. A host's failure is a value. Only a failure of this tool itself is an exception.
 
 A resumed run continues at the last phase in which any step has started, according to the markers on the hosts. It
-checks that phase's steps and preconditions again.
+checks that phase's steps and preconditions again. A pause counts only once the operator has confirmed it.
 """
 
 from collections.abc import Sequence
@@ -60,6 +60,7 @@ from orchestrator.core.model.hooks import BEGUN_SUFFIX
 from orchestrator.core.model.outcome import ActionRecord
 from orchestrator.core.model.plan import Phase, Plan, Step
 from orchestrator.core.model.step_name import PhaseName, StepName, step_phase
+from orchestrator.core.runs.markers import RecordsByHost
 
 GIVE_BACK: str = StepName.CLAIM_GIVE_BACK
 """The step name under which locks are released after a failed claim phase. The normal name, `release.claim`, would
@@ -106,6 +107,16 @@ def last_started_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
         if any(step.name in begun for step in phase.steps):
             last = index
     return last
+
+
+def without_pause_start(records: RecordsByHost) -> RecordsByHost:
+    """Omit the marker that a pause has begun, so that the phase before an unconfirmed pause runs again.
+
+    That phase repairs what the operator's work on the volumes has damaged, whereas the start phase could only refuse.
+    A hook's marker stays: a failed hook may have left a disk unmounted, and must be able to run again.
+    """
+    marker = StepName.VOLUMES_PAUSE + BEGUN_SUFFIX
+    return {host: [record for record in on_host if record.step != marker] for host, on_host in records.items()}
 
 
 def waits_for_operator(phase: Phase) -> bool:
