@@ -221,6 +221,10 @@ class Coordinator:
         """Whether the run had no lock before this attempt."""
         return not has_phase_started(self._fence.records, PhaseName.CLAIM)
 
+    @property
+    def _has_started(self) -> bool:
+        return has_phase_started(self.records, PhaseName.START)
+
     async def _run(self) -> RunResult:
         self.stop.is_plan_running = True
         self._recorder.attempt_started()
@@ -345,7 +349,9 @@ class Coordinator:
                 reasons = [f"{host}: {reason}" for host, reason in verdict.reasons.items()]
                 text = one_per_line(f"phase {phase.name}: the result of earlier phases has changed", reasons)
                 error = HaltedError(text, suggest_resume(self.plan.run))
-                raise error if verdict.unreachable else with_fallback(error, self.plan, phase.name)
+                if verdict.unreachable:
+                    raise error
+                raise with_fallback(error, self.plan, phase.name, has_started=self._has_started)
         started_at_s = self.clock.steady_time()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
@@ -396,7 +402,8 @@ class Coordinator:
             exited = [result.step.host for result in failed if result.has_exited]
             error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, exited)]
             if steps_are_stuck(self.plan, phase, failed):
-                raise with_way_past_steps(error, self.plan, phase, failed, self._late_masters.hosts)
+                late = self._late_masters.hosts
+                raise with_way_past_steps(error, self.plan, phase, failed, late, has_started=self._has_started)
             raise error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:

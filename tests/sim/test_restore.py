@@ -227,6 +227,7 @@ def test_no_master_starts_after_a_restore_db_changed_in_the_pause() -> None:
     scenario = run_scenario(inventory=WITH_PAUSE, during_pause=touch, max_laptops=2)
     assert not scenario.is_done
     assert [violation for violation in scenario.violations if "never finishes" not in violation] == []
+    assert [session.error.next_step.command for session in scenario.sessions] == ["abort", "abort"]
 
 
 @pytest.mark.parametrize("master", range(3))

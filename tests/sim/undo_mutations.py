@@ -242,7 +242,7 @@ def hide_held_masters(patch: Patch) -> None:
 
 
 def always_resume(patch: Patch) -> None:
-    patch.setattr(coordinator, "with_fallback", lambda error, *_: error)
+    patch.setattr(coordinator, "with_fallback", lambda error, *_, **__: error)
 
 
 def stuck_rollback() -> Iterator[ScenarioResult]:
