@@ -16,11 +16,15 @@ def build_id() -> str:
     """
     package = Path(orchestrator.__file__).parent
     paths = (*package.rglob("*.py"), *package.rglob("kubernetes_schema.json"))
-    files = {path.relative_to(package).as_posix(): path.read_bytes() for path in paths}
-    files |= {name: text.encode() for name, text in read_templates().items()}
     digest = hashlib.sha256()
-    for name, content in sorted(files.items()):
+
+    def add(name: str, content: bytes) -> None:
         digest.update(f"{name}\0{len(content)}\0".encode() + content)
+
+    for path in sorted(paths):
+        add(path.relative_to(package).as_posix(), path.read_bytes())
+    for name, text in read_templates().items():
+        add(name, text.encode())
     return digest.hexdigest()[:10]
 
 

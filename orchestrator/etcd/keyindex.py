@@ -50,6 +50,12 @@ class KeyIndex:
         """Yield the keys that were not removed, in the order in which they were added."""
         return (self._key(ordinal) for ordinal, revision in enumerate(self._revisions) if revision != ABSENT)
 
+    def clear(self) -> None:
+        self._keys.clear()
+        self._ends.clear()
+        self._revisions.clear()
+        self._table = None
+
     def _sorted(self) -> array[int]:
         # Sort in shards by the topmost bits: sorting everything at once would need a million int objects, about 40 MB.
         shards = [array("Q") for _ in range(1 << _SHARD_BITS)]

@@ -14,6 +14,7 @@ Source: etcd v3.6.14 server/etcdserver/api/etcdhttp/{peer,health,version}.go, se
 """
 
 from base64 import b64decode
+from dataclasses import dataclass
 from typing import Annotated, Any, TypeForm
 
 from pydantic import (
@@ -126,7 +127,10 @@ class _Alarms(_Response):
     error: None = None  # Without alarms the response is `{}`, so only this field distinguishes a failure from it.
 
 
-class KeyValue(_Response):
+@dataclass(frozen=True, slots=True)
+class KeyValue:
+    """A page has thousands of these, and a model would take several times the memory."""
+
     key: Bytes
     value: Bytes = b""
     create_revision: int = 0

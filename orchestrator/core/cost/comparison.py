@@ -109,6 +109,7 @@ class KeyComparison:
         """
         for key in self._index.remaining():
             self.count(key, ChangeKind.DELETED)
+        self._index.clear()  # it is used up, but its owner lasts as long as the run
         if live_revision < self._snapshot_revision:
             self._same_history = False
         if not self._same_history:
