@@ -223,7 +223,8 @@ class Coordinator:
 
     @property
     def _has_started(self) -> bool:
-        return has_phase_started(self.records, PhaseName.START)
+        """Whether a master may have begun the start phase. The markers of those in ``late`` are unknown."""
+        return bool(self.late) or has_phase_started(self.records, PhaseName.START)
 
     async def _run(self) -> RunResult:
         self.stop.is_plan_running = True
