@@ -222,7 +222,7 @@ class Coordinator:
         return not has_phase_started(self._fence.records, PhaseName.CLAIM)
 
     @property
-    def _has_started(self) -> bool:
+    def _may_have_started(self) -> bool:
         """Whether a master may have begun the start phase. The markers of those in ``late`` are unknown."""
         return bool(self.late) or has_phase_started(self.records, PhaseName.START)
 
@@ -352,7 +352,7 @@ class Coordinator:
                 error = HaltedError(text, suggest_resume(self.plan.run))
                 if verdict.unreachable:
                     raise error
-                raise with_fallback(error, self.plan, phase.name, has_started=self._has_started)
+                raise with_fallback(error, self.plan, phase.name, may_have_started=self._may_have_started)
         started_at_s = self.clock.steady_time()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
@@ -404,7 +404,9 @@ class Coordinator:
             error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, exited)]
             if steps_are_stuck(self.plan, phase, failed):
                 late = self._late_masters.hosts
-                raise with_way_past_steps(error, self.plan, phase, failed, late, has_started=self._has_started)
+                raise with_way_past_steps(
+                    error, self.plan, phase, failed, late, may_have_started=self._may_have_started
+                )
             raise error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:

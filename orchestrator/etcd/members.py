@@ -129,7 +129,7 @@ class _Alarms(_Response):
 
 @dataclass(frozen=True, slots=True)
 class KeyValue:
-    """A page has thousands of these, and a model would take several times the memory."""
+    """One key of a range. A response has thousands, and pydantic models would take over twice the memory."""
 
     key: Bytes
     value: Bytes = b""

@@ -109,7 +109,7 @@ class KeyComparison:
         """
         for key in self._index.remaining():
             self.count(key, ChangeKind.DELETED)
-        self._index.clear()  # it is used up, but its owner lasts as long as the run
+        self._index.clear()  # otherwise the snapshot's scan keeps this memory until the run ends
         if live_revision < self._snapshot_revision:
             self._same_history = False
         if not self._same_history:

@@ -112,11 +112,14 @@ def last_started_phase(plan: Plan, records: Sequence[ActionRecord]) -> int:
 def without_pause_start(records: RecordsByHost) -> RecordsByHost:
     """Omit the marker that a pause has begun, so that the phase before an unconfirmed pause runs again.
 
-    That phase repairs what the operator's work on the volumes has damaged, whereas the start phase could only refuse.
+    The operator's work on the volumes may change restore.db. The commit phase repairs it; the start phase only refuses.
     A hook's marker stays: a failed hook may have left a disk unmounted, and must be able to run again.
     """
     marker = StepName.VOLUMES_PAUSE + BEGUN_SUFFIX
-    return {host: [record for record in on_host if record.step != marker] for host, on_host in records.items()}
+    kept = {}
+    for host, on_host in records.items():
+        kept[host] = [record for record in on_host if record.step != marker]
+    return kept
 
 
 def waits_for_operator(phase: Phase) -> bool:

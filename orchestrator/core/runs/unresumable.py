@@ -28,12 +28,12 @@ KEEP_RUNNING = "the workers' applications keep running as long as nobody restart
 
 
 def fallback_command(
-    plan: Plan, phase: PhaseName, avoid: Collection[str] = (), *, has_started: bool = True
+    plan: Plan, phase: PhaseName, avoid: Collection[str] = (), *, may_have_started: bool = True
 ) -> NextStep:
     """Return the command that ends a run which is stuck in ``phase``.
 
     ``avoid`` lists the masters that may lack the run's files, which are its copy of the snapshot and the old data.
-    ``has_started`` is False if no step of the start phase has begun, as when its preconditions have failed.
+    ``may_have_started`` is False if the markers show that no master has begun the start phase.
     """
     names = [planned.name for planned in plan.phases]
     if plan.is_edited_rollback and not avoid:  # the set-aside data is untouched, and can still be renamed
@@ -42,7 +42,8 @@ def fallback_command(
         if PhaseName.START not in names[: names.index(phase) + 1]:
             return suggest_command("abort", plan.run, without=absent_hosts(plan))
         if plan.had_quorum and not avoid:
-            return suggest_command("rollback" if has_started else "abort", plan.run, without=absent_hosts(plan))
+            undo = "rollback" if may_have_started else "abort"
+            return suggest_command(undo, plan.run, without=absent_hosts(plan))
     if plan.kind is PlanKind.RESTORE or (plan.kind.reverts_a_run and PhaseName.START in names):
         return take_over_command(plan, phase, avoid)
     return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, without=absent_hosts(plan))
@@ -87,10 +88,10 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
 
 
 def with_fallback(
-    error: OrchestratorError, plan: Plan, phase: PhaseName, *, has_started: bool = True
+    error: OrchestratorError, plan: Plan, phase: PhaseName, *, may_have_started: bool = True
 ) -> OrchestratorError:
     """Return the error with the fallback as its suggested command, for a failure that `resume` cannot fix."""
-    command = fallback_command(plan, phase, has_started=has_started)
+    command = fallback_command(plan, phase, may_have_started=may_have_started)
     advice = f"if you cannot fix the cause and `resume`, {explain_fallback(command)}"
     if plan.kind.reverts_a_run and phase in (PhaseName.START, PhaseName.API):
         advice += f"; until then, {KEEP_RUNNING}"
@@ -110,7 +111,7 @@ def with_way_past_steps(
     failed: Sequence[StepResult],
     late: Collection[str],
     *,
-    has_started: bool,
+    may_have_started: bool,
 ) -> OrchestratorError:
     """Return the error with its fallback. If only a minority of members cannot start, the others can serve first."""
     hosts = sorted({*late, *(result.step.host for result in failed)})
@@ -120,7 +121,7 @@ def with_way_past_steps(
         partial = type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
         partial.tasks = error.tasks
         return partial
-    return with_fallback(error, plan, phase.name, has_started=has_started)
+    return with_fallback(error, plan, phase.name, may_have_started=may_have_started)
 
 
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:

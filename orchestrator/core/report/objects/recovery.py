@@ -431,12 +431,17 @@ class RecoveryResult(Summary, Suggesting):
         if self.cleanup and not self.cleanup.is_deleted:
             kept_snapshot = self.cleanup.path
         steps = tuple(ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps)
+        commands = []
+        preconditions: list[str] = []
+        for pvc in self.pvc_steps:
+            commands += [self._text(step) for step in pvc.commands]
+            preconditions += pvc.preconditions
         return replace(
             document,
             replay=self.replay,
             kept_snapshot=kept_snapshot,
             endangered=tuple(map(kubectl_name, self.endangered)),
-            claim_commands=tuple(self._text(step) for steps in self.pvc_steps for step in steps.commands),
-            claim_preconditions=tuple(text for steps in self.pvc_steps for text in steps.preconditions),
+            claim_commands=tuple(commands),
+            claim_preconditions=tuple(preconditions),
             steps=steps,
         )

@@ -311,7 +311,8 @@ def _excluded_lines(plan: Plan) -> Lines:
     if not has_usual_phases(plan):
         return labelled("excluded", texts)
     words = {word.strip(",.:;") for text in texts for word in text.split()}  # master-10 does not name master-1
-    if unnamed := [host.name for host in inventory.left_out if host.name not in words]:
+    unnamed = [host.name for host in inventory.left_out if host.name not in words]
+    if unnamed:
         texts.append(f"{', '.join(unnamed)} will not be touched")
     if workers := [host.name for host in (*inventory.skipped, *inventory.passed_over)]:
         texts.append(f"{join_names(workers)} will not be restarted")
