@@ -37,8 +37,31 @@ from orchestrator.ports import Progress
 _CHUNK_BYTES = 1 << 20
 
 
-class BackupDirectory:
-    """A directory of backups on the laptop; implements ``ports.BackupStore``.
+class LocalDirectory:
+    """A directory on the laptop that is only read; implements ``ports.ReadableDirectory``."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+        directory = self.path / subdirectory
+        with _read_errors(directory):
+            stats = {path.name: path.stat() for path in directory.iterdir() if is_file(path)}
+        return [ListedFile(name, status.st_size, status.st_mtime) for name, status in stats.items()]
+
+    async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        directory = self.path / subdirectory
+        with _read_errors(directory):
+            return [path.name for path in directory.iterdir() if is_directory(path)]
+
+    async def read_head(self, name: str, size_bytes: int) -> bytes:
+        path = self.path / name
+        with _read_errors(path), path.open("rb") as file:
+            return file.read(size_bytes)
+
+
+class BackupDirectory(LocalDirectory):
+    """A directory of backups on the laptop, which is created if it is missing; implements ``ports.BackupStore``.
 
     A backup is normally downloaded straight into this directory, so storing it only takes a rename.
 
@@ -50,7 +73,7 @@ class BackupDirectory:
     is_write_only = keeps_versions = False
 
     def __init__(self, path: Path) -> None:
-        self.path = path
+        super().__init__(path)
         self.spool = Spool(path)
 
     async def store(self, name: str, part: Path, metadata: BackupMetadata, progress: Progress) -> str:
@@ -110,22 +133,6 @@ class BackupDirectory:
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         return list_local_backups(self.path, cluster)
-
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
-        directory = self.path / subdirectory
-        with _read_errors(directory):
-            stats = {path.name: path.stat() for path in directory.iterdir() if is_file(path)}
-        return [ListedFile(name, status.st_size, status.st_mtime) for name, status in stats.items()]
-
-    async def list_subdirectories(self, subdirectory: str) -> list[str]:
-        directory = self.path / subdirectory
-        with _read_errors(directory):
-            return [path.name for path in directory.iterdir() if is_directory(path)]
-
-    async def read_head(self, name: str, size_bytes: int) -> bytes:
-        path = self.path / name
-        with _read_errors(path), path.open("rb") as file:
-            return file.read(size_bytes)
 
     async def remove(self, file: str, *, with_archive: bool = True) -> None:
         """Delete a backup file, its metadata file and its secrets archive."""

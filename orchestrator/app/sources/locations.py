@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from orchestrator.adapters.stores.directory import BackupDirectory, LocalSnapshot
+from orchestrator.adapters.stores.directory import BackupDirectory, LocalDirectory, LocalSnapshot
 from orchestrator.adapters.stores.master import MasterDirectory, MasterSnapshot
 from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.core.backups.locations import (
@@ -80,7 +80,7 @@ async def open_external_storage(
 @contextlib.asynccontextmanager
 async def open_directory(location: Location, cluster: Cluster | None) -> AsyncIterator[ReadableDirectory]:
     if isinstance(location, LocalLocation):
-        yield BackupDirectory(Path(location.path))
+        yield LocalDirectory(Path(location.path))
     elif isinstance(location, HostLocation):
         yield MasterDirectory(master_connection(location, cluster), location.path, cluster.scripts if cluster else {})
     else:

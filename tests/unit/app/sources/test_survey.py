@@ -16,7 +16,7 @@ from orchestrator.app.backups import take
 from orchestrator.app.backups.listing import list_backups
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources import survey
-from orchestrator.app.sources.catalog import newest_backup_at
+from orchestrator.app.sources.catalog import newest_backup_at, survey_at
 from orchestrator.app.sources.foreign import read_in_order
 from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.core.backups.catalog import describe_backup, format_metadata, make_backup_name
@@ -204,3 +204,9 @@ async def test_content_tells_clusters_apart():
 async def test_files_beyond_the_time_limit_are_reported():
     _, (skipped,) = await read_in_order(["a.db"], pytest.fail, limit_s=0)
     assert "not read" in skipped.reason
+
+
+async def test_search_of_a_missing_directory_fails_and_creates_nothing():
+    with pytest.raises(UsageError, match="cannot read backups: No such file"):
+        await survey_at(LocalLocation("backups"), None, ())
+    assert os.listdir() == []
