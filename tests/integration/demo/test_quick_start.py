@@ -13,7 +13,7 @@ from tools.docs import markdown
 pytestmark = pytest.mark.full
 
 PAGE = markdown.ROOT / "docs/quick-start.md"
-NOT_RUN = {"pipx install ."}
+NOT_RUN = {"pipx install --python python3.15 ."}
 """The demo's laptop has no package index. `make e2e` installs the wheel."""
 
 
