@@ -11,6 +11,8 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import Any
 
+import typer
+
 from orchestrator.cli.groups import CommandContext, find_command
 from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE
 from orchestrator.core.text import quote_readably, shell_line
@@ -188,6 +190,8 @@ def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None
     options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
     if (typed.command in _CHECKING) != (step.command in _CHECKING):
         options.pop("require_healthy", None)
+    if overrides := _texts(options.get("override", ())):
+        options["override"] = tuple(check for check in overrides if _can_override(step.command, check))
     changes = {"inventory": inventory, **step.options} if inventory else dict(step.options)
     gets_key = "identity" in typed.options or typed.has_key_variable or typed.can_ask_for_key
     if gets_key and changes.get("identity") == KEY_FILE:
@@ -199,6 +203,16 @@ def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None
         return None
     files = (*suggested.arguments, *_texts(suggested.options.get("snapshot", ())))
     return None if any(map(_PIPE.fullmatch, files)) else suggested
+
+
+def _can_override(command: str, check: str) -> bool:
+    """Return whether the command's `--override` accepts this name. Each command has its own list."""
+    option = options_of(command)["override"]
+    try:
+        option.callback(None, option, [check] if option.multiple else check)
+    except typer.BadParameter:
+        return False
+    return True
 
 
 def _changed(choices: Choices, changes: Mapping[str, Change]) -> Choices:

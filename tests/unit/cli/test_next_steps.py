@@ -226,6 +226,17 @@ def test_require_healthy_carries_over_only_with_its_meaning(typed, command, is_k
     assert ("--require-healthy" in line) == is_kept
 
 
+@pytest.mark.parametrize("name", [name for name in COMMANDS if "override" in options_of(name)])
+def test_variant_keeps_only_the_overrides_that_its_command_accepts(name):
+    typed = choices_of("recover -i c.yml --override unproven-value --override clock --override sudo-log")
+    arguments = [one.name for one in COMMANDS[name].params if one.param_type_name == "argument" and one.required]
+    required = {key: "end" for key, option in options_of(name).items() if option.required}
+    step = suggest_variant(name, *arguments, **required)
+    suggested = choices_of(render(step, typed).removeprefix("orchestrator "))
+    assert suggested.overrides("unproven-value") == (name == "recover")
+    assert suggested.overrides("sudo-log") == (name != "salvage")
+
+
 def test_command_after_one_on_a_host_names_the_default_inventory():
     step = replace(suggest_external("ssh", "host"), commands=("true",), then=(suggest_command("check"),))
     assert render(step, choices_of("put-back --from latest"), "a.yml") == "ssh host true && orchestrator check -i a.yml"
