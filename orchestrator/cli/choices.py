@@ -186,23 +186,33 @@ def _retry(step: NextStep, typed: Choices) -> Choices | None:
 
 def _follow_up(step: NextStep, typed: Choices, inventory: str) -> Choices | None:
     accepted = options_of(step.command)
-    inherited = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _CLUSTER_OPTIONS
-    options = {name: value for name, value in typed.options.items() if name in inherited and name in accepted}
-    if (typed.command in _CHECKING) != (step.command in _CHECKING):
-        options.pop("require_healthy", None)
-    if overrides := _texts(options.get("override", ())):
-        options["override"] = tuple(check for check in overrides if _can_override(step.command, check))
     changes = {"inventory": inventory, **step.options} if inventory else dict(step.options)
     gets_key = "identity" in typed.options or typed.has_key_variable or typed.can_ask_for_key
     if gets_key and changes.get("identity") == KEY_FILE:
         del changes["identity"]
-    suggested = _changed(Choices(step.command, step.arguments, options), changes)
+    suggested = _changed(Choices(step.command, step.arguments, _inherited(step, typed)), changes)
     # The default inventory may describe another cluster.
     needs_inventory = "inventory" in accepted and accepted["inventory"].default and "kubeconfig" not in accepted
     if needs_inventory and "inventory" not in suggested.options:
         return None
     files = (*suggested.arguments, *_texts(suggested.options.get("snapshot", ())))
     return None if any(map(_PIPE.fullmatch, files)) else suggested
+
+
+def _inherited(step: NextStep, typed: Choices) -> dict[str, Value]:
+    """Return the typed options that carry over to the suggested command, and that it reads in the same way."""
+    accepted = options_of(step.command)
+    names = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _CLUSTER_OPTIONS
+    options: dict[str, Value] = {}
+    for name, value in typed.options.items():
+        # `--wal` is a directory for a restore, but a flag for a schedule.
+        if name in names and name in accepted and accepted[name].is_flag == isinstance(value, int):
+            options[name] = value
+    if (typed.command in _CHECKING) != (step.command in _CHECKING):
+        options.pop("require_healthy", None)
+    if overrides := _texts(options.get("override", ())):
+        options["override"] = tuple(check for check in overrides if _can_override(step.command, check))
+    return options
 
 
 def _can_override(command: str, check: str) -> bool:

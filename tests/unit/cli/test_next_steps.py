@@ -47,6 +47,14 @@ def every_option(name, text):
     return changes
 
 
+def shortest_variant(name):
+    """Return a suggestion that has only the command's required arguments and options."""
+    required = [one.name for one in COMMANDS[name].params if one.param_type_name == "argument" and one.required]
+    arguments = ["check" if argument == "action" else argument for argument in required]
+    options = {key: "end" for key, option in options_of(name).items() if option.required}
+    return suggest_variant(name, *arguments, **options)
+
+
 @pytest.mark.parametrize("name", COMMANDS)
 def test_rendered_line_parses_back_to_the_same_choices(name):
     required = [one.name for one in COMMANDS[name].params if one.param_type_name == "argument" and one.required]
@@ -229,12 +237,18 @@ def test_require_healthy_carries_over_only_with_its_meaning(typed, command, is_k
 @pytest.mark.parametrize("name", [name for name in COMMANDS if "override" in options_of(name)])
 def test_variant_keeps_only_the_overrides_that_its_command_accepts(name):
     typed = choices_of("recover -i c.yml --override unproven-value --override clock --override sudo-log")
-    arguments = [one.name for one in COMMANDS[name].params if one.param_type_name == "argument" and one.required]
-    required = {key: "end" for key, option in options_of(name).items() if option.required}
-    step = suggest_variant(name, *arguments, **required)
-    suggested = choices_of(render(step, typed).removeprefix("orchestrator "))
+    suggested = choices_of(render(shortest_variant(name), typed).removeprefix("orchestrator "))
     assert suggested.overrides("unproven-value") == (name == "recover")
     assert suggested.overrides("sudo-log") == (name != "salvage")
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_variant_accepts_the_options_of_every_other_command(name):
+    for other in COMMANDS:
+        step = suggest_command(other, **every_option(other, "end")).with_options(undo=None)
+        typed = apply_step(step, Choices())
+        line = render(shortest_variant(name), typed, "c.yml")
+        assert choices_of(line.removeprefix("orchestrator ")).command == name, other
 
 
 def test_command_after_one_on_a_host_names_the_default_inventory():

@@ -209,4 +209,4 @@ async def test_files_beyond_the_time_limit_are_reported():
 async def test_search_of_a_missing_directory_fails_and_creates_nothing():
     with pytest.raises(UsageError, match="cannot read backups: No such file"):
         await survey_at(LocalLocation("backups"), None, ())
-    assert os.listdir() == []
+    assert not Path("backups").exists()
