@@ -203,11 +203,10 @@ def _inherited(step: NextStep, typed: Choices) -> dict[str, Value]:
     """Return the typed options that carry over to the suggested command, and that it reads in the same way."""
     accepted = options_of(step.command)
     names = typed.options.keys() - _THIS_TIME_ONLY if step.kind == "variant" else _CLUSTER_OPTIONS
-    options: dict[str, Value] = {}
-    for name, value in typed.options.items():
-        # `--wal` is a directory for a restore, but a flag for a schedule.
-        if name in names and name in accepted and accepted[name].is_flag == isinstance(value, int):
-            options[name] = value
+    shared = accepted.keys() & names
+    options = {name: value for name, value in typed.options.items() if name in shared}
+    # `--wal` is a directory for a restore, but a flag for a schedule.
+    options = {name: value for name, value in options.items() if accepted[name].is_flag == isinstance(value, int)}
     if (typed.command in _CHECKING) != (step.command in _CHECKING):
         options.pop("require_healthy", None)
     if overrides := _texts(options.get("override", ())):
