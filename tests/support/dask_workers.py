@@ -1,6 +1,7 @@
 """A Dask scheduler and workers on loopback, over TLS. Each worker has its own copy of the fleet's directory."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -36,7 +37,7 @@ def dask_workers(
 ) -> Iterator[Scheduler]:
     """Run a scheduler and one single-threaded worker for each zone."""
     address = f"tls://127.0.0.1:{free_ports(1)[0]}"
-    settings = {**environment, **_certificates(directory), "PYTHONWARNINGS": "ignore"}
+    settings = {**environment, **make_certificates(directory), "PYTHONWARNINGS": "ignore"}
     settings |= {"DASK_CONFIG": str(directory / "config"), "DASK_TEMPORARY_DIRECTORY": str(directory / "scratch")}
     started = [_start(directory, settings, "scheduler", "--host", address)]
     try:
@@ -56,8 +57,16 @@ def dask_workers(
 
 def _start(directory: Path, settings: Mapping[str, str], *arguments: str) -> subprocess.Popen[bytes]:
     argv = [sys.executable, "-m", "dask", *arguments, "--no-dashboard", "--dashboard-address", "127.0.0.1:0"]
+    argv += ["--preload", _documented_preload(arguments[0])]
     with (directory / "log").open("wb") as log:
         return subprocess.Popen(argv, cwd=directory, env=dict(settings), stdout=log, stderr=log, start_new_session=True)
+
+
+def _documented_preload(role: str) -> str:
+    commands = (block.text for block in blocks(read(ROOT / "docs/fleet.md")))
+    (command,) = (text for text in commands if text.startswith(f"dask {role} "))
+    (module,) = re.findall(r"--preload (\S+)", command)
+    return module
 
 
 def _wait_for(log: Path, workers: int) -> None:
@@ -67,7 +76,7 @@ def _wait_for(log: Path, workers: int) -> None:
         time.sleep(0.1)
 
 
-def _certificates(directory: Path) -> dict[str, str]:
+def make_certificates(directory: Path) -> dict[str, str]:
     """Make the certificates with the manual's commands, and return Dask's settings for them."""
     (commands,) = (block.text for block in blocks(read(ROOT / "docs/fleet.md")) if block.text.startswith("openssl"))
     subprocess.run(["sh", "-ec", commands], cwd=directory, check=True, timeout=TIMEOUT_S)

@@ -31,6 +31,7 @@ FOREIGN_OPTIONS = {
     "--file",
     "--format",
     "--no-block",
+    "--preload",
     "--reflink=auto",
 }
 FOREIGN_OPTIONS |= {"--etcd-prefix", "--etcd-servers-overrides", "--force-new-cluster", "--quota-backend-bytes"}
