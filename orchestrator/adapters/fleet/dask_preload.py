@@ -18,6 +18,6 @@ def _close_socket_and_clear_errors(self: SSLIOStream) -> None:
     _CONTEXT.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_side=True)
 
 
-def dask_setup(_server: object) -> None:
-    """Dask calls this when the scheduler or a worker starts."""
+def dask_setup(_owner: object) -> None:
+    """Protect this process's connections. Dask calls this when the scheduler or a worker starts."""
     SSLIOStream.close_fd = _close_socket_and_clear_errors  # type: ignore[assignment, method-assign]

@@ -16,6 +16,7 @@ from typing import Any, override
 import distributed
 from distributed.protocol import pickle as dask_pickle
 
+from orchestrator.adapters.fleet.dask_preload import dask_setup
 from orchestrator.core.text import format_duration
 from orchestrator.core.timeouts import DASK_WORKER_WAIT_S
 from orchestrator.errors import UnreachableError, UsageError
@@ -57,6 +58,7 @@ class DaskWorkers:
         Raises UsageError if no certificates are configured, and UnreachableError if the scheduler does not respond.
         """
         restrict_unpickling()
+        dask_setup(self)
         security = _tls_settings(self._address)
         self._client = EventlessClient(
             self._address, asynchronous=True, security=security, serializers=["msgpack"], set_as_default=False
