@@ -128,8 +128,13 @@ def test_late_follower_catches_up_by_a_snapshot(tmp_path: Path, version: str) ->
             list(pool.map(lambda _: put(first, "/counter", b"x"), range(5200)))
         put(first, "/last", b"written")
         start(late)
+        # A snapshot does not advance etcd's applied index, so the follower may serve only after a later write.
+        with ThreadPoolExecutor(1) as pool:
+            last = pool.submit(read, late, b"/last")
+            while not last.done():
+                put(first, "/counter", b"x")
 
-        assert read(late, b"/last") == b"written"
+        assert last.result() == b"written"
         assert hash_at(late, facts.revision, tmp_path, tools) == (facts.hash_kv, facts.revision - 1)
         indexes = [int(path.stem.partition("-")[2], 16) for path in (tmp_path / late.name).glob("member/snap/*.snap")]
         assert max(indexes) > 5000
