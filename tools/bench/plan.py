@@ -14,7 +14,7 @@ from statistics import median
 
 import yaml
 
-from harness.laptop import Laptop, with_release
+from harness.laptop import Laptop
 from harness.real.applications import MASTER
 from harness.real.cluster import RealCluster
 from harness.real.hosts import Hosts, Machines, log_progress
@@ -44,8 +44,6 @@ DISK_BATCHES = [range(start, start + 50) for start in range(0, DISKS, 50)]
 MOVED_BATCHES = DISK_BATCHES[::20]
 UNATTACHED = "unattached.db"
 """The snapshot without VolumeAttachments."""
-RELEASE_0_11_0 = "3c7f977e"
-"""The last release that replaced the stateless pods that had only moved."""
 
 
 def fill(real: RealCluster, snapshot: Path, before: Keys, after: Keys) -> Member:
@@ -130,29 +128,19 @@ def move_pods(real: RealCluster, snapshot: Path, member: Member, original: Keys)
         write_changes(member, *rescheduled_keys(original, team))
 
 
-def compare_moved(inventory: Path, snapshot: Path, homes: Path) -> None:
-    current = Laptop(homes / "current", None)
-    laptops = {"plan": current, "plan of 0.11.0": with_release(current, RELEASE_0_11_0)}
+def measure_moved(inventory: Path, snapshot: Path, homes: Path) -> None:
+    laptop = Laptop(homes / "current", None)
     plan = ["plan", "-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy"]
-
-    def measure(name: str) -> tuple[str, ProcessUsage]:
-        laptop = laptops[name]
-        # In the repository, `python -m` would import this checkout instead of the release.
-        return name, measure_command([*laptop.program, *plan, "--quiet"], laptop.environment(), laptop.home)
-
-    print(current.run(*plan))
-    shown = current.run(*plan, "--steps")
+    print(laptop.run(*plan))
+    shown = laptop.run(*plan, "--steps")
     kept = re.search(r"([0-9,]+) pods that only moved", " ".join(shown.out.split()))
     if kept is None or int(kept[1].replace(",", "")) <= 2 * TEAMS:
         raise SystemExit("the plan does not keep the moved pods, so its time would mean nothing")
-    measure("plan of 0.11.0")  # compiles the bytecode
-    rounds = run_in_turns(laptops, measure, round_count())
+    command = [*laptop.program, *plan, "--quiet"]
+    rounds = [("plan", measure_command(command, laptop.environment())) for _ in range(round_count())]
+    cpu_s, memory_mb = medians(rounds, "plan")
     print(f"after {POOL_NODES} Nodes have left, {POOL_NODES} have joined, and {kept[1]} moved pods stay:")
-    for name in laptops:
-        cpu_s, memory_mb = medians(rounds, name)
-        print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
-    current_s, older_s = (medians(rounds, name)[0] for name in laptops)
-    print(f"ratio of the CPU times: {current_s / older_s:.2f}")
+    print(f"plan: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
 
 
 def round_count() -> int:
@@ -177,7 +165,7 @@ def main() -> int:
             if os.environ.get("CASE") != "autoscaled":
                 compare(real.inventory, snapshot, Path(directory), member)
             move_pods(real, snapshot, member, before)
-            compare_moved(real.inventory, snapshot, Path(directory))
+            measure_moved(real.inventory, snapshot, Path(directory))
     finally:
         real.down()
     print(describe_machine(load_before))
