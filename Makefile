@@ -55,7 +55,6 @@ needs-linux:
 $(VENV_READY): pyproject.toml tests/constraints.txt $(call if_other_python,.venv)
 	@sh tools/venv.sh create .venv
 	$(PIP) --no-compile --constraint tests/constraints.txt --editable '.[dev]'
-	$(PIP) --no-compile --no-deps --upgrade --target .venv/old-asyncssh asyncssh==2.24.1 # for harness/laptop.py
 	touch $@
 
 $(PUBLISH_READY): $(VENV_READY)

@@ -18,9 +18,6 @@ PROGRAM = Path(os.environ.get("LAPTOP_PROGRAM") or Path(sys.executable).with_nam
 """`make e2e` sets LAPTOP_PROGRAM to the command that the wheel has installed."""
 WITHIN_S = 900.0
 _ROOT = Path(__file__).parents[1]
-_OLD_ASYNCSSH = Path(sys.prefix, "old-asyncssh")
-"""Where the Makefile installs asyncssh 2.24. The earliest releases call internals that later versions have changed."""
-_LAST_RELEASE_WITH_OLD_ASYNCSSH = "b9e3d4ae"  # 0.13.0
 _RUN_COMMANDS = (
     *("restore", "apply", "resume", "restart-workers", "abort", "rollback", "finish"),
     *("join", "reinit", "put-back"),
@@ -185,9 +182,5 @@ def with_release(laptop: Laptop, commit: str) -> Laptop:
     source.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit, "orchestrator", "templates", "inventories"], cwd=_ROOT)
     subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-    import_path = str(source)
-    is_ancestor = ["git", "merge-base", "--is-ancestor", commit, _LAST_RELEASE_WITH_OLD_ASYNCSSH]
-    if subprocess.call(is_ancestor, cwd=_ROOT) == 0:
-        import_path += f":{_OLD_ASYNCSSH}"
     program = (sys.executable, "-W", "ignore", "-m", "orchestrator")
-    return replace(laptop, home=home, program=program, variables={"PYTHONPATH": import_path})
+    return replace(laptop, home=home, program=program, variables={"PYTHONPATH": str(source)})

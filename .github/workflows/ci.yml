@@ -87,7 +87,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          fetch-depth: 0 # the upgrade's tests install earlier releases from the history
+          fetch-depth: 0 # the upgrade's tests install the last release from the history
           persist-credentials: false
       - uses: actions/setup-python@v7
         with:

@@ -1,4 +1,4 @@
-"""Run older releases against the lab. `python -m tests.e2e.lab.releases COMMIT [NAME]` records a release's files."""
+"""`python -m tests.e2e.lab.releases COMMIT [NAME]` runs a new release in the lab, and records its files."""
 
 import gzip
 import json

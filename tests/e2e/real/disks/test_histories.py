@@ -2,17 +2,14 @@
 
 import json
 import os
-import re
 import shlex
 import shutil
 from pathlib import Path
 
 import pytest
 
-from harness.laptop import with_release
 from harness.real.applications.logs import now_s
 from harness.real.disks.applications import APPS
-from harness.real.disks.install import UNPUBLISHED
 from harness.real.disks.lab import DiskLab
 from tests.e2e.real import edits
 from tests.e2e.real.disks.histories import Action, History, Listed, Step, generate
@@ -23,9 +20,6 @@ SEEDS = tuple(map(int, os.environ.get("SEEDS", "").split())) or RELEASE_SEEDS
 ONE_EACH = {"orders": "worker-1", "ledger": "worker-2", "search": "worker-3"}
 MOVE_ORDERS = Step(Action.MOVE, {"orders": "worker-2"})
 SWAP = Step(Action.MOVE, {"orders": "worker-2", "ledger": "worker-1"})
-RELEASE_0_9_0 = "15e2f2c7"
-RELEASE_0_10_0 = "6644ab60"
-CHANGELOG = Path(__file__).parents[4] / "CHANGELOG.md"
 
 
 @pytest.fixture
@@ -206,29 +200,6 @@ def test_encrypted_records_are_corrected(lab, laptop):
 
     assert not result["applications"]["lacking_keys"]
     assert not result["applications"]["disks"]
-    trial.assert_restored()
-
-
-def test_a_restore_by_an_older_release_rolls_back(lab, laptop):
-    trial = Trial(lab, with_release(laptop, RELEASE_0_9_0), History(ONE_EACH, (SWAP,)))
-    trial.run("restore", *trial.play(), "--protect")
-    trial.assert_restored()
-
-    trial.user.laptop = laptop
-    trial.roll_back()
-
-    assert not lab.contested_disks()
-
-
-def test_the_upgrade_note_removes_the_record_that_0_10_0_has_left(lab, laptop):
-    history = History({"unpublished": "worker-1"}, (Step(Action.MOVE, {"unpublished": "worker-2"}),))
-    trial = Trial(lab, with_release(laptop, RELEASE_0_10_0), history)
-    trial.run("restore", *trial.play())
-    assert any("unpublished is recorded" in problem for problem in lab.problems(history.at_backup))
-
-    (command,) = re.findall(r"```sh\n( *kubectl get volumeattachments.*?)```", CHANGELOG.read_text(), re.DOTALL)
-    trial.user.shell(command.replace("rook-ceph.rbd.csi.ceph.com", UNPUBLISHED.name))
-
     trial.assert_restored()
 
 
