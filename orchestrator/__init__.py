@@ -1,3 +1,3 @@
 """Restore etcd on every master of a Kubernetes cluster from one snapshot."""
 
-__version__ = "0.14.0"
+__version__ = "0.15.0"
