@@ -58,7 +58,7 @@ from orchestrator.frozen import Frozen, canonical_json, canonical_text
 from orchestrator.kubernetes.volumes import Volume
 from orchestrator.parse_limit import estimate_model_memory, longest_text_within
 
-PLAN_FORMAT = 19
+PLAN_FORMAT = 20
 """The format number of the plans that this release writes.
 
 Format 2 adds the host role `skipped` and the steps `commit.disarm`, `api.wait` and `api.controllers`.
@@ -86,6 +86,7 @@ Format 17 has all protective writes in ``protection``, and drops ``default_write
 Format 18 drops ``secret_keys`` from ``snapshot`` and ``copied_from``.
 Format 19 adds ``baseline``, the claim phase's ``queries``, a pause's ``is_recorded``, the estimate's ``copy_s``,
 the protection's ``keys``, the applications' evidence about Jobs and webhooks, and more kinds of writes.
+Format 20 adds the reasons of effects and losses.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
