@@ -9,8 +9,11 @@ from typing import overload
 
 from orchestrator.errors import UsageError
 
+MAX_NAMED = 3
+"""How many names stand for a long list in a sentence."""
+MAX_LISTED = 10
+"""How many stand for a list whose items may each need a decision."""
 _UNITS = ("B", "KiB", "MiB", "GiB", "TiB")
-_MAX_NAMES = 6
 _END_OF_9999_S = 253_402_300_799
 _ESCAPES = {"\n": "\\n", "\t": "\\t", "'": "\\x27", "\\": "\\\\"}  # in dash, \' would end the quotation
 ADVISED_OPTION = re.compile(
@@ -84,18 +87,27 @@ def agree(number: int, singular: str, plural: str) -> str:
     return singular if number == 1 else plural
 
 
-def join_names(names: Sequence[str]) -> str:
-    """Join names with commas. A long list is shortened to its first three names and a count of the rest."""
-    if len(names) <= _MAX_NAMES:
-        return one_line(", ".join(names))
-    return f"{join_names(names[:3])} and {len(names) - 3} more"
+def join_names(names: Sequence[str], limit: int = MAX_NAMED, *, total: int = 0) -> str:
+    """Join the first ``limit`` names with commas, and count the rest, unless it is so short that it is named too.
+
+    Cut a list only where it is printed. If only a part of it was kept, ``total`` is its whole length.
+    """
+    if len(names) > min(2 * limit, MAX_LISTED):
+        return join_names(names[:limit], limit, total=max(total, len(names)))
+    text = one_line(", ".join(names))
+    return f"{text} {and_more(total - len(names))}" if total > len(names) else text
 
 
-def name_first(names: Sequence[str], limit: int = 1) -> str:
-    """Join up to ``limit`` names with commas, and count the rest. A single further name is as short as its count."""
-    if len(names) <= limit + 1:
-        return ", ".join(names)
-    return f"{', '.join(names[:limit])} and {len(names) - limit:,} more"
+def truncate_list(lines: Sequence[str], limit: int = MAX_LISTED, *, total: int = 0, where: str = "") -> tuple[str, ...]:
+    """Like `join_names`, but the count is another line. It ends with ``where``, such as `-v lists them`."""
+    shown = tuple(lines[:limit])
+    rest = max(total, len(lines)) - len(shown)
+    return (*shown, and_more(rest, where)) if rest else shown
+
+
+def and_more(count: int, where: str = "") -> str:
+    """End a list that was cut. Only a list whose items are not single texts needs to call this itself."""
+    return f"and {count:,} more; {where}" if where else f"and {count:,} more"
 
 
 def with_alias(name: str, alias: str) -> str:
@@ -210,16 +222,6 @@ def _escape_unprintable(character: str) -> str:
     encoded = character.encode(errors="surrogateescape" if is_raw_byte else "replace")
     # bash reads each \xNN as one byte, so a multi-byte character is escaped byte by byte.
     return "".join(f"\\x{byte:02x}" for byte in encoded)
-
-
-MAX_LISTED = 10
-
-
-def truncate_list(texts: Sequence[str]) -> tuple[str, ...]:
-    """Return the first MAX_LISTED texts, followed by a count of the rest if there are more."""
-    if len(texts) <= MAX_LISTED:
-        return tuple(texts)
-    return (*texts[:MAX_LISTED], f"and {len(texts) - MAX_LISTED:,} more")
 
 
 def name_commands(text: str, command_by_option: Mapping[str, str]) -> str:

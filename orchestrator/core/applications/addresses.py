@@ -11,7 +11,7 @@ from orchestrator.core.applications.dependencies import reverted_network_plugins
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
 from orchestrator.core.applications.writes import can_write, patch_write
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, Patch, as_mapping, read_outline
@@ -101,7 +101,7 @@ class AddressForecast:
         harms = {}
         for workload, names in pods.items():
             what = f"may be unreachable from other Nodes until you recreate {join_names(names)}: {reason}"
-            harms[workload] = Harm(EffectKind.ADDRESS_UNALLOCATED, str(workload), what, pods=tuple(names))
+            harms[workload] = Harm(EffectReason.ADDRESS_UNALLOCATED, str(workload), what, pods=tuple(names))
         return harms
 
     def _rebooted_pods(self) -> set[str]:

@@ -19,7 +19,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.volumes import VOLUME, is_shared_volume, pvc_name
 from orchestrator.core.applications.writes import lacks_key, new_values
-from orchestrator.core.model.applications import Effect, EffectKind, MovedDisk, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import Effect, EffectReason, MovedDisk, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names
 from orchestrator.frozen import canonical_text
@@ -144,8 +144,8 @@ class AttachmentForecast:
             unrecorded={node: self._node_id(disk, node) for node in unrecorded},
         )
         self.moved.append(moved)
-        if what := self._describe_risk(moved):
-            self.effects.append(Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what))
+        if risk := self._risk(moved):
+            self.effects.append(risk)
 
     def _is_recordable(self, node: str) -> bool:
         """Return False if a record would let Kubernetes detach a mounted disk. The run then detaches it later.
@@ -223,14 +223,17 @@ class AttachmentForecast:
         if pods:
             what += f", with the data of pod {join_names(pods)}"
         name = next(locator.volume_names(disk), disk.handle)
-        return Effect(kind=EffectKind.DISK_ORPHANED, subject=f"volume {name}", what=what)
+        return Effect.of(EffectReason.DISK_ORPHANED, f"volume {name}", what)
 
-    def _describe_risk(self, moved: MovedDisk) -> str | None:
+    def _risk(self, moved: MovedDisk) -> Effect | None:
         if moved.stale:
             record = f"its stale attachment to {join_names(moved.stale)} will not be corrected"
-            return f"its pod may fail to start, or WRITE TO ANOTHER DISK, because {record}"
+            what = f"its pod may fail to start, or WRITE TO ANOTHER DISK, because {record}"
+            return Effect.of(EffectReason.ATTACHMENT_STALE, moved.subject, what)
         if self._is_terminating(moved.volume):
-            return "its PV is being deleted in the snapshot, so its disk cannot be attached until you recreate the PV"
+            what = "its PV is being deleted in the snapshot, so its disk cannot be attached until you recreate the PV"
+            return Effect.of(EffectReason.PV_TERMINATING, moved.subject, what)
         if silent := [node for node in moved.unrecorded if node not in self._input.disks_by_node]:
-            return f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"
+            what = f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"
+            return Effect.of(EffectReason.ATTACHED_UNREACHABLE, moved.subject, what)
         return None

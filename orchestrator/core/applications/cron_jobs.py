@@ -26,7 +26,7 @@ from orchestrator.core.applications.run_outcomes import (
     scheduled_run_outcome,
     was_scheduled,
 )
-from orchestrator.core.model.applications import SCHEDULED_AGAIN, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, WriteKind
 from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
 from orchestrator.core.text import format_utc
 from orchestrator.kubernetes.outlines import Outline, is_terminating
@@ -55,13 +55,13 @@ def cron_job_harms(forecast_input: ForecastInput, work: WorkAtStake) -> Iterator
         with forecast_input.failures.examining(f"CronJob {name}"):
             live_object = forecast_input.live_object("CronJob", name)
             if forecast_input.is_replaced("CronJob", name):
-                yield Harm(EffectKind.REMOVED, f"CronJob {name}", RECREATED)
+                yield Harm(EffectReason.OBJECT_REPLACED, f"CronJob {name}", RECREATED)
             if cron_job.spec.suspend and live_object and not live_object.spec.suspend:
-                yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be suspended again")
+                yield Harm(EffectReason.SUSPENDED_AGAIN, f"CronJob {name}", "will be suspended again")
             if not (cron_job.spec.suspend or is_terminating(cron_job)):
                 yield from _ScheduledCronJob(forecast_input, traces, work, name, cron_job).harms()
     for name in forecast_input.created("CronJob"):
-        yield Harm(EffectKind.REMOVED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
+        yield Harm(EffectReason.OBJECT_DELETED, f"CronJob {name}", "will be deleted, because it is not in the snapshot")
 
 
 def describe_renewal(work: RevertedWork) -> str:
@@ -75,7 +75,7 @@ def unrenewed_harms(cron_job: str, work: RevertedWork) -> Iterator[Harm]:
             f"may have renewed {', '.join(work.secrets)}, which the restore reverts, and will not run until it is "
             "next due, because someone has deleted or suspended its last run"
         )
-        yield Harm(EffectKind.OLDER_CONFIGURATION, f"CronJob {cron_job}", what)
+        yield Harm(EffectReason.SECRET_NOT_RENEWED, f"CronJob {cron_job}", what)
 
 
 def last_run_s(cron_job: Outline) -> int:
@@ -112,11 +112,11 @@ class _ScheduledCronJob:
     def _resumption_harms(self) -> Iterator[Harm]:
         is_suspended = self.live_object is not None and self.live_object.spec.suspend
         if self.is_deleted:
-            yield Harm(EffectKind.RETURNS, self.subject, SCHEDULED_AGAIN)
+            yield Harm(EffectReason.SCHEDULED_AGAIN, self.subject, "will be recreated and scheduled again")
         elif is_suspended and was_scheduled(self.forecast_input, self.name):
             write = ProtectiveWrite(kind=WriteKind.SUSPEND_CRON_JOB, name=self.name)
             what = "will be resumed, although it is currently suspended"
-            yield Harm(EffectKind.RUNS_AGAIN, self.subject, what, (write,))
+            yield Harm(EffectReason.CRON_JOB_RESUMED, self.subject, what, (write,))
 
     def _forgotten_run(self) -> _Run | None:
         """Return the last run that the snapshot lacks. Where nothing shows the runs, the last due one counts."""
@@ -177,13 +177,13 @@ class _ScheduledCronJob:
         if not slots and (work.secrets or work.others):
             what = f"cannot repeat its run of {time}, because its `startingDeadlineSeconds` has passed"
             write = self._skip(run, outcome, (*work.secrets, *work.others))
-            return Harm(EffectKind.OLDER_CONFIGURATION, self.subject, what, (write,), remains=True)
+            return Harm(EffectReason.RUN_TOO_LATE, self.subject, what, (write,), remains=True)
         if all(slot_s > run.until_s for slot_s in slots) or outcome is RunOutcome.NOT_STARTED:
             return None
         what = f"will repeat its run of {time}" if run.is_certain else f"may repeat the run that was due at {time}"
         if work.secrets:
-            return Harm(EffectKind.RUNS_AGAIN, self.subject, f"{what}, {describe_renewal(work)}")
-        return Harm(EffectKind.RUNS_AGAIN, self.subject, what, (self._skip(run, outcome, work.others),))
+            return Harm(EffectReason.SECRET_RENEWED, self.subject, f"{what}, {describe_renewal(work)}")
+        return Harm(EffectReason.RUN_REPEATS, self.subject, what, (self._skip(run, outcome, work.others),))
 
     def _catch_up_slots(self, run: _Run) -> list[int]:
         return list(filter(None, map(self._catch_up_s, self._timetables(run))))
@@ -218,4 +218,4 @@ class _ScheduledCronJob:
         if previous_s and timetable.has_more_slots(_MAX_MISSED_RUNS, self._earliest_start_s(start_s), start_s):
             write = ProtectiveWrite(kind=WriteKind.RECORD_RUN, name=self.name, argument=format_utc(previous_s))
             what = f"may never start again, because this Kubernetes gives up after {_MAX_MISSED_RUNS} missed runs"
-            yield Harm(EffectKind.REMOVED, self.subject, what, (write,))
+            yield Harm(EffectReason.TOO_MANY_MISSED_RUNS, self.subject, what, (write,))

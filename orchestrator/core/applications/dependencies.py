@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.model.applications import DeadWebhook, EffectKind
+from orchestrator.core.model.applications import DeadWebhook, EffectReason
 from orchestrator.kubernetes.outlines import CUSTOM, Outline, is_terminating
 
 _ADDRESS_RECORDS = {
@@ -24,19 +24,19 @@ def deletion_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
         with forecast_input.failures.examining(f"namespace {name}"):
             if is_terminating(namespace):
                 what = "will be deleted with all its contents, because it is Terminating in the snapshot"
-                yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+                yield Harm(EffectReason.NAMESPACE_TERMINATING, f"namespace {name}", what)
             elif forecast_input.is_replaced("Namespace", name):
                 what = "will lose all its current contents, because the snapshot has an older namespace of that name"
-                yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+                yield Harm(EffectReason.NAMESPACE_REPLACED, f"namespace {name}", what)
     for name, custom in snapshot.items(CUSTOM):
         with forecast_input.failures.examining(name):
             if is_terminating(custom):
                 what = "is being deleted in the snapshot, so its controller may delete the resources that it manages"
-                yield Harm(EffectKind.DELETION_RESUMES, name, what)
+                yield Harm(EffectReason.DELETION_RESUMES, name, what)
     in_use = {pod.namespace for pod in forecast_input.running_pods() if pod.namespace}
     for name in in_use.union(forecast_input.created("Namespace")).difference(snapshot.names("Namespace")):
         what = "will be deleted with all its contents, because it is newer than the snapshot"
-        yield Harm(EffectKind.NAMESPACE_DELETED, f"namespace {name}", what)
+        yield Harm(EffectReason.NAMESPACE_NEWER, f"namespace {name}", what)
 
 
 def webhook_harms(forecast_input: ForecastInput, groups: PodGroups, dead: Collection[DeadWebhook]) -> Iterator[Harm]:
@@ -51,10 +51,10 @@ def webhook_harms(forecast_input: ForecastInput, groups: PodGroups, dead: Collec
                 working = [hook for hook in hooks.values() if hook.name not in dead_names]
                 if was_removed or (hooks and forecast_input.is_deleted(kind, name)):
                     what = "will be restored, and will reject writes while its backend is unreachable"
-                    yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+                    yield Harm(EffectReason.WEBHOOK_RESTORED, f"webhook {name}", what)
                 elif any(_has_no_server(forecast_input, hook, gone_pods) for hook in working):
                     what = "will reject writes until its backend is ready; none of its pods in the snapshot is running"
-                    yield Harm(EffectKind.WEBHOOK_RETURNS, f"webhook {name}", what)
+                    yield Harm(EffectReason.WEBHOOK_WITHOUT_PODS, f"webhook {name}", what)
 
 
 def _refusing_hooks(configuration: Outline) -> dict[str, Outline]:
@@ -79,4 +79,4 @@ def reverted_network_plugins(forecast_input: ForecastInput) -> list[str]:
 def network_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     what = "will revert to older IP allocations, and may assign an address that is in use"
     for plugin in reverted_network_plugins(forecast_input):
-        yield Harm(EffectKind.NETWORK_RECORDS, f"network plugin {plugin}", what)
+        yield Harm(EffectReason.NETWORK_RECORDS, f"network plugin {plugin}", what)

@@ -44,6 +44,7 @@ from orchestrator.core.model.applications import (
     DeadWebhook,
     Effect,
     EffectKind,
+    EffectReason,
     ProtectiveWrite,
     ReadyWorkload,
     RestoredObjects,
@@ -160,7 +161,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     harms = [
         *service_harms(endpoints.services),
         *_find_harms(forecast_input, groups, work, dead),
-        *(Harm(EffectKind.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
+        *(Harm(EffectReason.OLDER_CONFIGURATION, str(workload), what) for workload, what in doubts.items()),
     ]
     choice = choose_parking(forecast_input, groups, _written_pods(forecast_input, harms))
     parking, unallocated = _correct_addresses(forecast_input, groups, endpoints.add_to(choice.parking), failures)
@@ -308,9 +309,8 @@ def _prevent(forecast_input: ForecastInput, harms: Sequence[Harm]) -> tuple[list
             writes += own_writes
             if is_preventable:
                 continue
-        effects.append(
-            Effect(kind=harm.kind, subject=harm.subject, what=harm.what, pods=harm.pods, is_preventable=is_preventable)
-        )
+        effect = Effect.of(harm.reason, harm.subject, harm.what)
+        effects.append(replace(effect, pods=harm.pods, is_preventable=is_preventable))
     return effects, list(dict.fromkeys(writes))
 
 

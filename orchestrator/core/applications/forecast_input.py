@@ -8,7 +8,7 @@ from orchestrator.core.applications.live_evidence import LiveEvidence
 from orchestrator.core.applications.scope import NO_EDITS, CopyScope, NewerObjects
 from orchestrator.core.hosts.disks import DiskUse
 from orchestrator.core.hosts.pods import HostPod
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite
+from orchestrator.core.model.applications import EffectKind, EffectReason, ProtectiveWrite
 from orchestrator.core.model.parking import ParkedPod, Parking
 from orchestrator.core.model.placement import Placement
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -148,10 +148,14 @@ class Harm:
     The ``fallback`` reduces it if the writes cannot be made.
     """
 
-    kind: EffectKind
+    reason: EffectReason
     subject: str
     what: str
     writes: tuple[ProtectiveWrite, ...] = ()
     remains: bool = False
     fallback: tuple[ProtectiveWrite, ...] = ()
     pods: tuple[str, ...] = ()
+
+    @property
+    def kind(self) -> EffectKind:
+        return self.reason.kind

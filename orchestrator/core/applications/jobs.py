@@ -34,7 +34,7 @@ from orchestrator.core.applications.job_traces import JobTraces, has_ttl
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.reverted_work import WorkAtStake
 from orchestrator.core.applications.run_outcomes import is_withdrawn, missing_run_outcome, never_had_pod
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, SuspensionCause, WriteKind
+from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, SuspensionCause, WriteKind
 from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
 from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.text import pluralize
@@ -71,20 +71,21 @@ def job_harms(forecast_input: ForecastInput, groups: PodGroups, work: WorkAtStak
         may_be_running.update(forecast_input.live.names("Job"))
     for name in may_be_running:
         with forecast_input.failures.examining(f"Job {name}"):
-            if what := _describe_end(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
-                yield Harm(EffectKind.CUT_OFF, f"Job {name}", what)
+            if harm := _end_harm(forecast_input, name, groups.by_workload.get(Workload("Job", name), PodGroup())):
+                yield harm
 
 
-def _describe_end(forecast_input: ForecastInput, name: str, group: PodGroup) -> str | None:
+def _end_harm(forecast_input: ForecastInput, name: str, group: PodGroup) -> Harm | None:
     is_older = name in forecast_input.snapshot.names("Job")
     if is_older and not forecast_input.is_replaced("Job", name):
-        return describe_cut(group) if group.newer else None
+        return Harm(EffectReason.RUN_INTERRUPTED, f"Job {name}", describe_cut(group)) if group.newer else None
     live_object = forecast_input.live_object("Job", name)
     if not (group.newer or (live_object and _is_active(live_object))):
         return None
+    what = "will be deleted before it finishes"
     if is_older:
-        return "will be deleted before it finishes, because the snapshot has an older Job of that name"
-    return "will be deleted before it finishes"
+        what += ", because the snapshot has an older Job of that name"
+    return Harm(EffectReason.RUN_DELETED, f"Job {name}", what)
 
 
 def describe_cut(group: PodGroup) -> str:
@@ -171,7 +172,7 @@ class _UnfinishedJob:
             yield self._hold("will run again, although it is currently suspended", self._live_suspension())
         if any(map(self._is_signalled, self.pods)):
             what = "will be interrupted by the restore, and may then be marked Complete without having finished"
-            yield Harm(EffectKind.FALSE_SUCCESS, f"Job {self.name}", what)
+            yield Harm(EffectReason.FALSE_SUCCESS, f"Job {self.name}", what)
 
     def _unrenewed_harms(self, repetition: Harm) -> Iterator[Harm]:
         is_held_back = self.is_withdrawn and bool(repetition.writes) and self.forecast_input.scope.protections
@@ -211,7 +212,7 @@ class _UnfinishedJob:
         if not self.pods and not self.is_withdrawn and never_had_pod(self.forecast_input, self.traces, self.name):
             write = ProtectiveWrite(kind=WriteKind.RESTART_DEADLINE, name=self.name)
             what = "never had a pod, and will fail again at once, because its `activeDeadlineSeconds` has passed"
-            return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", what, (write,))
+            return Harm(EffectReason.DEADLINE_PASSED, f"Job {self.name}", what, (write,))
         return self._hold("will run again, although it has failed", SuspensionCause.FAILED)
 
     def _completed_harm(self, live_object: Outline) -> Harm:
@@ -392,8 +393,8 @@ class _UnfinishedJob:
 
     def _harm(self, what: str, writes: Sequence[ProtectiveWrite] = (), *, remains: bool = False) -> Harm:
         if self._renews_secret():
-            return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", f"{what}, {describe_renewal(self.work)}")
-        return Harm(EffectKind.RUNS_AGAIN, f"Job {self.name}", what, tuple(writes), remains)
+            return Harm(EffectReason.SECRET_RENEWED, f"Job {self.name}", f"{what}, {describe_renewal(self.work)}")
+        return Harm(EffectReason.RUN_REPEATS, f"Job {self.name}", what, tuple(writes), remains)
 
 
 def _pods_of_indexes(names: Iterable[str], indexes: str) -> Iterator[str]:

@@ -7,7 +7,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.placement import is_ready, newer_nodes, placement_of, rejoined_nodes
 from orchestrator.core.applications.pod_groups import PodGroups
 from orchestrator.core.applications.pod_ranges import uses_live_range
-from orchestrator.core.model.applications import EffectKind, WriteKind
+from orchestrator.core.model.applications import EffectReason, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outlines import Outline
 
@@ -43,28 +43,31 @@ def _newer_node_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     known = {*forecast_input.snapshot.names("Node"), *forecast_input.created("Node")}
     if not forecast_input.evidence.has_last_writes:
         for name in set(forecast_input.workers) - known:
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
+            yield Harm(EffectReason.NODE_NEWER, f"Node {name}", what)
     omitted = forecast_input.omitted_nodes()
     for name in set(newer_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
         outside = "; it is not in the inventory, and stays outside the cluster until you restart its kubelet"
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what + outside if name in omitted else what)
+        if name in omitted:
+            yield Harm(EffectReason.NODE_STAYS_OUTSIDE, f"Node {name}", what + outside)
+        else:
+            yield Harm(EffectReason.NODE_NEWER, f"Node {name}", what)
     for name in set(rejoined_nodes(forecast_input)).difference(placement_of(forecast_input).deferred_nodes):
         reverted = "registered again after the snapshot, and will revert to its old pod CIDR and provider id"
-        yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", reverted)
+        yield Harm(EffectReason.NODE_REJOINED, f"Node {name}", reverted)
 
 
 def _cidr_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
     for name in set(forecast_input.snapshot.names("Node")).difference(rejoined_nodes(forecast_input)):
         if forecast_input.is_replaced("Node", name) and uses_live_range(forecast_input, name) is None:
             what = f"will revert to its old pod CIDR; if its pods use the new one, reboot {name} afterwards"
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {name}", what)
+            yield Harm(EffectReason.OLD_POD_CIDR, f"Node {name}", what)
     for write in placement_of(forecast_input).writes:
         is_running = write.kind is WriteKind.VACATE_NODE and write.name in forecast_input.pods_by_node
         has_rival = write.kind in (WriteKind.CARRY_NODE, WriteKind.KEEP_NODE) and write.argument
         if is_running or has_rival:
             owner = write.argument if has_rival else "a newer Node"
             what = f"will get a new pod CIDR, because {owner} has it; reboot {write.name} afterwards"
-            yield Harm(EffectKind.NODE_FORGOTTEN, f"Node {write.name}", what)
+            yield Harm(EffectReason.NEW_POD_CIDR, f"Node {write.name}", what)
 
 
 def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked: Collection[str]) -> Iterator[Harm]:
@@ -83,10 +86,12 @@ def stranded_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
             if pod and pod.spec.nodeName in nodes:
                 stranded[pod.spec.nodeName].append(name)
     for node, names in stranded.items():
-        state = "has left the cluster" if forecast_input.has_left(node) else "is not part of this run"
         advice = "if its machine is gone, delete the Node to reschedule its pods"
-        what = f"{state}, but will be restored with {join_names(sorted(names))}; {advice}"
-        yield Harm(EffectKind.NODE_LEFT, f"Node {node}", what)
+        what = f"will be restored with {join_names(sorted(names))}; {advice}"
+        if forecast_input.has_left(node):
+            yield Harm(EffectReason.NODE_LEFT, f"Node {node}", f"has left the cluster, but {what}")
+        else:
+            yield Harm(EffectReason.NODE_EXCLUDED, f"Node {node}", f"is not part of this run, but {what}")
 
 
 def _is_ready(forecast_input: ForecastInput, name: str) -> bool:
@@ -108,15 +113,17 @@ def _restriction_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
                 continue
             if lost := _restrictions(live_object) - _restrictions(node):
                 reverted |= lost - {"its cordon"}
-                yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will lose {join_names(sorted(lost))}")
+                yield Harm(EffectReason.RESTRICTION_LOST, f"Node {name}", f"will lose {join_names(sorted(lost))}")
             if lifted := _restrictions(node) - _restrictions(live_object):
-                yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", f"will regain {join_names(sorted(lifted))}")
+                yield Harm(
+                    EffectReason.RESTRICTION_REGAINED, f"Node {name}", f"will regain {join_names(sorted(lifted))}"
+                )
     for name in newer:
         current = forecast_input.live_object("Node", name)
         kept = forecast_input.snapshot.get("Node", name) or current
         if kept and current and (unusual := (_restrictions(kept) & _restrictions(current)) - (usual - reverted)):
             what = f"is newer than the snapshot, and will keep {join_names(sorted(unusual))}, unlike the older Nodes"
-            yield Harm(EffectKind.NODE_RESTRICTIONS, f"Node {name}", what)
+            yield Harm(EffectReason.RESTRICTION_KEPT, f"Node {name}", what)
 
 
 def _restrictions(node: Outline) -> set[str]:
@@ -145,7 +152,7 @@ def _omitted_node_harms(forecast_input: ForecastInput, groups: PodGroups) -> Ite
             if names:
                 pods = join_names(sorted(names))
                 what = f"may run {pods} twice; a replacement may be on {nodes} (not in the inventory)"
-                yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
+                yield Harm(EffectReason.REPLACEMENT_UNLISTED, str(workload), what)
 
 
 def vanished_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked: Collection[str]) -> Iterator[Harm]:
@@ -165,7 +172,7 @@ def vanished_pod_harms(forecast_input: ForecastInput, groups: PodGroups, parked:
         if vanished:
             place = "a worker that the inventory lacks, it will run twice or wait for its disk"
             what = f"no reached host has {join_names(vanished)}; if that runs on {place}"
-            yield Harm(EffectKind.RUNS_TWICE, str(workload), what)
+            yield Harm(EffectReason.POD_VANISHED, str(workload), what)
 
 
 def _may_be_replaced(forecast_input: ForecastInput, groups: PodGroups, name: str) -> bool:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups, Workload
-from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.applications import EffectReason
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import qualified_kind
@@ -29,7 +29,7 @@ def operator_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator
                 replicas[owner] += sum(has_lasting_volume(pod) and pod.spec.restartPolicy == "Always" for pod in pods)
     if owners := sorted(str(owner) for owner, count in replicas.items() if count > 1):
         what = "may record a leader in etcd; after a failover, reverting that record can promote a stale replica"
-        yield Harm(EffectKind.REPLICATED_DATA, join_names(owners), what)
+        yield Harm(EffectReason.REPLICATED_DATA, join_names(owners), what)
 
 
 def _custom_owner(snapshot: OutlineStore, workload: Workload) -> Workload | None:

@@ -25,7 +25,7 @@ from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workl
 from orchestrator.core.applications.volumes import is_shared_volume, volumes_by_pvc
 from orchestrator.core.applications.writes import can_write
 from orchestrator.core.hosts.pods import HostPod, belongs_to_any
-from orchestrator.core.model.applications import STAYS_PARKED, EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, WriteKind
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.fields import ObjectError
@@ -296,7 +296,8 @@ class _Chooser:
         self._stop(replacements, suspects)
         self._exposed[workload].update(suspects)
         if is_parked(pod):
-            self.choice.harms.append(Harm(EffectKind.ALL_REPLICAS_STOP, f"Pod {name}", STAYS_PARKED))
+            what = "will stay Pending, because it is parked in the snapshot; delete it so that it is recreated"
+            self.choice.harms.append(Harm(EffectReason.STAYS_PARKED, f"Pod {name}", what))
 
     def consider_missing(self, workload: Workload, group: PodGroup) -> None:
         """Stop the replacements of pods that the snapshot lacks, and that a controller will create immediately."""
@@ -339,7 +340,7 @@ class _Chooser:
             if pod and pod.metadata.uid in self._groups.running:
                 host = self._host(self._groups.running[newer.uid])
                 what = f"already runs {name} twice; the replacement pod on {host} will be stopped"
-                self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
+                self.choice.harms.append(Harm(EffectReason.ALREADY_RUNS_TWICE, str(workload), what))
                 self.choice.stopping[host].add(newer.uid)
 
     def report_unscheduled_pods(self, removed: Collection[str]) -> None:
@@ -363,7 +364,7 @@ class _Chooser:
                     hosts = join_names(sorted(map(self._host, nodes)))
                     risk = f"a replacement pod may be on {hosts} (unreachable)"
                     what = f"may run twice; {risk}, and its pod is not parked"
-                    self.choice.harms.append(Harm(EffectKind.RUNS_TWICE, str(workload), what))
+                    self.choice.harms.append(Harm(EffectReason.REPLACEMENT_UNREACHABLE, str(workload), what))
 
     def _may_have_unseen_replacement(self, name: str, workload: Workload) -> bool:
         """Return whether this pod must not run twice, and may have been replaced on an unreachable worker."""
@@ -410,7 +411,7 @@ class _Chooser:
                 self.choice.unplaced.add(replacement.uid)
             elif replacement.node in self._omitted_nodes:
                 what = f"may run twice; its replacement pod is on {replacement.node}, which is not in the inventory"
-                harm = Harm(EffectKind.RUNS_TWICE, str(workload), what)
+                harm = Harm(EffectReason.REPLACEMENT_UNLISTED, str(workload), what)
                 if harm not in self.choice.harms:
                     self.choice.harms.append(harm)
             elif self._is_listed(replacement.node):

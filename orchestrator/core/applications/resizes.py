@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.pod_groups import PodGroups
-from orchestrator.core.model.applications import EffectKind
+from orchestrator.core.model.applications import EffectReason
 from orchestrator.core.text import join_names, pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline
@@ -20,7 +20,7 @@ def resize_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[H
             if resized := list(filter(None, changes_by_pod)):
                 changes = sorted({*changes for changes in resized})
                 what = f"will have the resize of {pluralize(len(resized), 'pod')} reverted: {join_names(changes)}"
-                yield Harm(EffectKind.RESIZE_REVERTED, str(workload), what)
+                yield Harm(EffectReason.RESIZE_REVERTED, str(workload), what)
 
 
 def _changes(snapshot: OutlineStore, live: OutlineStore, name: str) -> Iterator[str]:

@@ -12,6 +12,7 @@ from orchestrator.core.model.applications import (
     Applications,
     Effect,
     EffectKind,
+    EffectReason,
     MovedDisk,
     ReadyWorkload,
     RestoredObjects,
@@ -174,10 +175,10 @@ def suspect_disks(restore: Plan, disks_by_node: Mapping[str, Sequence[DiskUse]],
                 disks.setdefault(use.disk, found).unrecorded[node] = ""
     moved_disks = tuple(replace(disks[disk], recorded=None, stale=(), is_suspected=True) for disk in sorted(disks))
     what = "may have moved since the restore, so its pod may fail to start, or WRITE TO ANOTHER DISK"
-    effects = [Effect(kind=EffectKind.DISK_MOVED, subject=moved.subject, what=what) for moved in moved_disks]
+    effects = [Effect.of(EffectReason.DISK_SUSPECTED, moved.subject, what) for moved in moved_disks]
     what = "will not be retained, and may be deleted with its data"
     writes = (*restore.protective_writes, *(failed.protective_writes if failed else ()))
     retained = sorted({write.name for write in writes if write.kind is WriteKind.RETAIN_VOLUME})
-    effects += [Effect(kind=EffectKind.DISK_DELETED, subject=f"volume {name}", what=what) for name in retained]
+    effects += [Effect.of(EffectReason.PV_NOT_PROTECTED, f"volume {name}", what) for name in retained]
     ready = restore.applications.ready if restore.applications else ()
     return Applications(effects=tuple(effects), moved_disks=moved_disks, ready=ready)

@@ -15,6 +15,7 @@ from orchestrator.core.model.applications import (
     ChangedService,
     Effect,
     EffectKind,
+    EffectReason,
     ProtectiveWrite,
     WriteKind,
 )
@@ -142,7 +143,7 @@ def with_rollback_effects(applications: Applications, services: Sequence[Changed
     if services is None:
         return replace(applications, unknown=("unknown: which Services will lose all their endpoints",))
     harms = sorted(service_harms(services), key=lambda harm: harm.kind is not EffectKind.DNS_DOWN)
-    effects = [Effect(kind=harm.kind, subject=harm.subject, what=harm.what) for harm in harms]
+    effects = [Effect.of(harm.reason, harm.subject, harm.what) for harm in harms]
     return replace(applications, effects=(*applications.effects, *effects))
 
 
@@ -152,6 +153,6 @@ def service_harms(services: Sequence[ChangedService]) -> Iterator[Harm]:
         if not (service.loses_all and service.may_be_serving):
             continue
         if service.is_dns:
-            yield Harm(EffectKind.DNS_DOWN, f"Service {service.name}", f"{what}; DNS will fail for every application")
+            yield Harm(EffectReason.DNS_DOWN, f"Service {service.name}", f"{what}; DNS will fail for every application")
         else:
-            yield Harm(EffectKind.SERVICE_DOWN, f"Service {service.name}", what)
+            yield Harm(EffectReason.SERVICE_DOWN, f"Service {service.name}", what)

@@ -10,7 +10,7 @@ from copy import replace
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.checks.laptop_space import check_laptop_space
-from orchestrator.core.model.applications import EffectKind, ProtectiveWrite, WriteKind
+from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, WriteKind
 from orchestrator.core.model.finding import Finding
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -83,25 +83,25 @@ def _stored_volume_harms(
         if binding and is_free:
             writes = (binding,)
             if pvc:
-                what = f"will be unbound from PVC {new_pvc}"
+                yield Harm(EffectReason.PV_UNBOUND, subject, f"will be unbound from PVC {new_pvc}", writes)
             else:
                 what = f"will become available to any PVC, with the data of PVC {new_pvc}"
-            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes)
+                yield Harm(EffectReason.PV_AVAILABLE, subject, what, writes)
         elif binding and new_pvc != pvc:
             what = f"will be bound to PVC {pvc} again, but holds the data of PVC {new_pvc}"
-            yield Harm(EffectKind.DISK_UNRESERVED, subject, what, writes, remains=True)
+            yield Harm(EffectReason.PV_HAS_OTHER_DATA, subject, what, writes, remains=True)
     elif release is None and _has_other_volume(forecast_input, volume):
         what = f"was recreated after the snapshot, and will be bound to its older PV {name}"
-        yield Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, writes, remains=True)
+        yield Harm(EffectReason.PVC_GETS_OLDER_PV, f"claim {pvc}", what, writes, remains=True)
     if release and _is_reclaimed(volume):
         what = f"will be deleted with the data of PVC {pvc}, because {release}"
-        yield Harm(EffectKind.DISK_DELETED, subject, what, writes, fallback=_retain(name, volume))
+        yield Harm(EffectReason.PV_RECLAIMED, subject, what, writes, fallback=_retain(name, volume))
     elif live_object and _is_reclaimed(volume) and _was_rescued(forecast_input, name, live_object):
         what = "will lose its `Retain` policy, so deleting its PVC will delete its data"
-        yield Harm(EffectKind.DISK_DELETED, subject, what, writes)
+        yield Harm(EffectReason.PV_NOT_RETAINED, subject, what, writes)
     elif pvc and (forecast_input.is_deleted(VOLUME, name) or _has_other_disk(forecast_input, name)):
         what = f"will be restored for PVC {pvc}, but {_describe_disk(forecast_input.snapshot, name)} may be gone"
-        yield Harm(EffectKind.DISK_MISSING, subject, what)
+        yield Harm(EffectReason.DISK_MISSING, subject, what)
 
 
 def _was_rescued(forecast_input: ForecastInput, name: str, live_object: Outline) -> bool:
@@ -140,12 +140,12 @@ def _describe_disk(store: OutlineStore, name: str) -> str:
 def _newer_volume_harm(forecast_input: ForecastInput, pvc: str, write: ProtectiveWrite) -> Harm:
     if write.kind is WriteKind.RETAIN_VOLUME:
         what = f"is not in the snapshot; its disk will be orphaned, with the data of PVC {pvc}"
-        return Harm(EffectKind.REMOVED, f"volume {write.name}", what, (write,))
+        return Harm(EffectReason.PV_DROPPED, f"volume {write.name}", what, (write,))
     if pvc in forecast_input.snapshot.names(CLAIM):
         what = f"will lose its volume, because PV {write.name} is not in the snapshot"
-    else:
-        what = f"will get an empty volume if it is recreated, because PV {write.name} is not in the snapshot"
-    return Harm(EffectKind.EMPTY_DISK, f"claim {pvc}", what, (write,))
+        return Harm(EffectReason.PVC_LOSES_PV, f"claim {pvc}", what, (write,))
+    what = f"will get an empty volume if it is recreated, because PV {write.name} is not in the snapshot"
+    return Harm(EffectReason.PVC_EMPTY_IF_RECREATED, f"claim {pvc}", what, (write,))
 
 
 def check_room(forecast_input: ForecastInput) -> Iterator[Finding]:
@@ -172,10 +172,10 @@ def _mounted_volume_harms(forecast_input: ForecastInput) -> Iterator[Harm]:
             versions = [forecast_input.snapshot.get(VOLUME, name), newest.get(VOLUME, name)]
             if name in unknown:
                 what = f"is not in the snapshot, so pod {pod} will get an empty volume if it is recreated"
-                yield Harm(EffectKind.EMPTY_DISK, f"volume {name}", what)
+                yield Harm(EffectReason.MOUNTED_PV_DROPPED, f"volume {name}", what)
             elif all(volume and not pvc_name(volume) for volume in versions):
                 what = f"will become available to any PVC, with the data of pod {pod}"
-                yield Harm(EffectKind.DISK_UNRESERVED, f"volume {name}", what, _retain(name, versions[0]), remains=True)
+                yield Harm(EffectReason.PV_AVAILABLE, f"volume {name}", what, _retain(name, versions[0]), remains=True)
 
 
 def _keep_binding(forecast_input: ForecastInput, name: str, live_object: Outline) -> ProtectiveWrite | None:

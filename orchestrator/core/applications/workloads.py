@@ -8,7 +8,7 @@ from orchestrator.core.applications.forecast_input import RECREATED, ForecastInp
 from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.model.applications import STAYS_STOPPED, EffectKind, ReadyWorkload
+from orchestrator.core.model.applications import EffectReason, ReadyWorkload
 from orchestrator.core.text import pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind, short_kind, true_conditions
@@ -83,12 +83,12 @@ def workload_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator
         workloads.update(Workload(kind, name) for name in forecast_input.snapshot.names(kind))
         for name in forecast_input.created(kind):
             workloads.discard(Workload(kind, name))
-            yield Harm(EffectKind.REMOVED, f"{kind} {name}", _REMOVED)
+            yield Harm(EffectReason.OBJECT_DELETED, f"{kind} {name}", _REMOVED)
     for workload in workloads:
         with forecast_input.failures.examining(workload):
             group = groups.by_workload[workload]
             if workload.kind == "Pod" and workload.name not in forecast_input.snapshot.names("Pod"):
-                yield Harm(EffectKind.REMOVED, str(workload), _REMOVED)
+                yield Harm(EffectReason.OBJECT_DELETED, str(workload), _REMOVED)
             elif _has_changed(forecast_input, workload, group):
                 yield from _changed_workload_harms(forecast_input, groups, workload)
 
@@ -106,14 +106,14 @@ def _changed_workload_harms(forecast_input: ForecastInput, groups: PodGroups, wo
     pod = forecast_input.snapshot.get("Pod", names[0]) if names else None
     if pod and pod.spec.restartPolicy in ("Never", "OnFailure"):
         if group.gone:
-            yield Harm(EffectKind.RUNS_AGAIN, subject, "may run again, because it had not finished in the snapshot")
+            yield Harm(EffectReason.RUN_REPEATS, subject, "may run again, because it had not finished in the snapshot")
         if group.newer:
-            yield Harm(EffectKind.CUT_OFF, subject, describe_cut(group))
+            yield Harm(EffectReason.RUN_INTERRUPTED, subject, describe_cut(group))
         return
     images = describe_images(forecast_input, groups, workload)
     change = _describe_replicas(forecast_input, workload, group)
     if change is None and workload.kind in SERVING_KINDS and forecast_input.is_replaced(*workload):
-        change = EffectKind.RETURNS, RECREATED
+        change = EffectReason.RECREATED, RECREATED
     sources = _volume_sources(pod, group)
     if images and sources:
         images += ", but its volumes will keep their current data"
@@ -121,35 +121,37 @@ def _changed_workload_harms(forecast_input: ForecastInput, groups: PodGroups, wo
     if not workload.is_stateful_set:
         sources.discard("hostPath")
     if images and sources:
-        yield Harm(EffectKind.OLDER_IMAGE, subject, images)
+        yield Harm(EffectReason.OLDER_IMAGE, subject, images)
         images = None
     if change:
-        kind, what = change
-        yield Harm(kind, subject, f"{what}; it {images}" if images else what)
+        reason, what = change
+        yield Harm(reason, subject, f"{what}; it {images}" if images else what)
 
 
 def _describe_replicas(
     forecast_input: ForecastInput, workload: Workload, group: PodGroup
-) -> tuple[EffectKind, str] | None:
+) -> tuple[EffectReason, str] | None:
     staying = len(group.kept) + len(group.unknown)
     stopping = len(group.newer)
     if workload.kind in SERVING_KINDS:
         if forecast_input.is_deleted(*workload):
-            return EffectKind.RETURNS, "will be recreated"
+            return EffectReason.RECREATED, "will be recreated"
         # This also counts the pods on unreachable hosts.
         stopping = max(stopping, _ready_count(workload.kind, forecast_input.live_object(*workload)) - staying)
     if not stopping:
-        return (EffectKind.RETURNS, f"will have {pluralize(len(group.gone), 'pod')} recreated") if group.gone else None
+        return (
+            (EffectReason.RECREATED, f"will have {pluralize(len(group.gone), 'pod')} recreated") if group.gone else None
+        )
     if group.kept:
-        return EffectKind.SOME_REPLICAS_STOP, f"will lose {pluralize(stopping, 'newer pod')} and keep {len(group.kept)}"
+        return EffectReason.SOME_PODS_STOP, f"will lose {pluralize(stopping, 'newer pod')} and keep {len(group.kept)}"
     if group.unknown:
-        return EffectKind.ALL_REPLICAS_STOP, "may lose all its pods at once; only newer pods are known to run"
+        return EffectReason.ALL_PODS_REPLACED, "may lose all its pods at once; only newer pods are known to run"
     if not group.gone:
-        return EffectKind.ALL_REPLICAS_STOP, STAYS_STOPPED
+        return EffectReason.STAYS_STOPPED, "will stop, because it has no pods in the snapshot"
     if stopping == 1:
-        return EffectKind.ALL_REPLICAS_STOP, "will have its only pod replaced; it is down until that is ready"
+        return EffectReason.ALL_PODS_REPLACED, "will have its only pod replaced; it is down until that is ready"
     pods = "both pods" if stopping == 2 else f"all {stopping} pods"
-    return EffectKind.ALL_REPLICAS_STOP, f"will have {pods} replaced at once; it is down until one is ready"
+    return EffectReason.ALL_PODS_REPLACED, f"will have {pods} replaced at once; it is down until one is ready"
 
 
 def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Self
 
 from pydantic import Field
 
@@ -55,11 +56,81 @@ def describe_subject(subject: str) -> str:
     return {"volume": "PV", "claim": "PVC"}.get(kind, kind) + space + name
 
 
-STAYS_STOPPED = "will stop, because it has no pods in the snapshot"
-STAYS_PARKED = "will stay Pending, because it is parked in the snapshot; delete it so that it is recreated"
-SCHEDULED_AGAIN = "will be recreated and scheduled again"
-LASTING_DISRUPTIONS = (STAYS_STOPPED, STAYS_PARKED, SCHEDULED_AGAIN)
-"""How the effects begin that do not end by themselves, although the others of their kind do."""
+class EffectReason(StrEnum):
+    """Why an effect happens. The summary may let one effect stand for all that have its reason."""
+
+    kind: EffectKind
+
+    def __new__(cls, value: str, kind: EffectKind) -> Self:
+        reason = str.__new__(cls, value)
+        reason._value_ = value
+        reason.kind = kind
+        return reason
+
+    REPLICATED_DATA = "replicated-data", EffectKind.REPLICATED_DATA
+    PV_RECLAIMED = "pv-reclaimed", EffectKind.DISK_DELETED
+    PV_NOT_RETAINED = "pv-not-retained", EffectKind.DISK_DELETED
+    PV_NOT_PROTECTED = "pv-not-protected", EffectKind.DISK_DELETED
+    ATTACHMENT_STALE = "attachment-stale", EffectKind.DISK_MOVED
+    PV_TERMINATING = "pv-terminating", EffectKind.DISK_MOVED
+    ATTACHED_UNREACHABLE = "attached-unreachable", EffectKind.DISK_MOVED
+    DISK_SUSPECTED = "disk-suspected", EffectKind.DISK_MOVED
+    NAMESPACE_TERMINATING = "namespace-terminating", EffectKind.NAMESPACE_DELETED
+    NAMESPACE_REPLACED = "namespace-replaced", EffectKind.NAMESPACE_DELETED
+    NAMESPACE_NEWER = "namespace-newer", EffectKind.NAMESPACE_DELETED
+    DELETION_RESUMES = "deletion-resumes", EffectKind.DELETION_RESUMES
+    PV_UNBOUND = "pv-unbound", EffectKind.DISK_UNRESERVED
+    PV_AVAILABLE = "pv-available", EffectKind.DISK_UNRESERVED
+    PV_HAS_OTHER_DATA = "pv-has-other-data", EffectKind.DISK_UNRESERVED
+    DEADLINE_PASSED = "deadline-passed", EffectKind.RUNS_AGAIN
+    SECRET_RENEWED = "secret-renewed", EffectKind.RUNS_AGAIN
+    RUN_REPEATS = "run-repeats", EffectKind.RUNS_AGAIN
+    CRON_JOB_RESUMED = "cron-job-resumed", EffectKind.RUNS_AGAIN
+    REPLACEMENT_UNLISTED = "replacement-unlisted", EffectKind.RUNS_TWICE
+    POD_VANISHED = "pod-vanished", EffectKind.RUNS_TWICE
+    ALREADY_RUNS_TWICE = "already-runs-twice", EffectKind.RUNS_TWICE
+    REPLACEMENT_UNREACHABLE = "replacement-unreachable", EffectKind.RUNS_TWICE
+    RUN_INTERRUPTED = "run-interrupted", EffectKind.CUT_OFF
+    RUN_DELETED = "run-deleted", EffectKind.CUT_OFF
+    FALSE_SUCCESS = "false-success", EffectKind.FALSE_SUCCESS
+    PVC_GETS_OLDER_PV = "pvc-gets-older-pv", EffectKind.EMPTY_DISK
+    PVC_LOSES_PV = "pvc-loses-pv", EffectKind.EMPTY_DISK
+    PVC_EMPTY_IF_RECREATED = "pvc-empty-if-recreated", EffectKind.EMPTY_DISK
+    MOUNTED_PV_DROPPED = "mounted-pv-dropped", EffectKind.EMPTY_DISK
+    DISK_ORPHANED = "disk-orphaned", EffectKind.DISK_ORPHANED
+    OLDER_IMAGE = "older-image", EffectKind.OLDER_IMAGE
+    DISK_MISSING = "disk-missing", EffectKind.DISK_MISSING
+    SECRET_NOT_RENEWED = "secret-not-renewed", EffectKind.OLDER_CONFIGURATION
+    RUN_TOO_LATE = "run-too-late", EffectKind.OLDER_CONFIGURATION
+    OLDER_CONFIGURATION = "older-configuration", EffectKind.OLDER_CONFIGURATION
+    ADDRESS_UNALLOCATED = "address-unallocated", EffectKind.ADDRESS_UNALLOCATED
+    RESIZE_REVERTED = "resize-reverted", EffectKind.RESIZE_REVERTED
+    NODE_LEFT = "node-left", EffectKind.NODE_LEFT
+    NODE_EXCLUDED = "node-excluded", EffectKind.NODE_LEFT
+    DNS_DOWN = "dns-down", EffectKind.DNS_DOWN
+    SERVICE_DOWN = "service-down", EffectKind.SERVICE_DOWN
+    ALL_PODS_REPLACED = "all-pods-replaced", EffectKind.ALL_REPLICAS_STOP
+    STAYS_STOPPED = "stays-stopped", EffectKind.ALL_REPLICAS_STOP
+    STAYS_PARKED = "stays-parked", EffectKind.ALL_REPLICAS_STOP
+    WEBHOOK_RESTORED = "webhook-restored", EffectKind.WEBHOOK_RETURNS
+    WEBHOOK_WITHOUT_PODS = "webhook-without-pods", EffectKind.WEBHOOK_RETURNS
+    NODE_NEWER = "node-newer", EffectKind.NODE_FORGOTTEN
+    NODE_STAYS_OUTSIDE = "node-stays-outside", EffectKind.NODE_FORGOTTEN
+    NODE_REJOINED = "node-rejoined", EffectKind.NODE_FORGOTTEN
+    OLD_POD_CIDR = "old-pod-cidr", EffectKind.NODE_FORGOTTEN
+    NEW_POD_CIDR = "new-pod-cidr", EffectKind.NODE_FORGOTTEN
+    RESTRICTION_LOST = "restriction-lost", EffectKind.NODE_RESTRICTIONS
+    RESTRICTION_REGAINED = "restriction-regained", EffectKind.NODE_RESTRICTIONS
+    RESTRICTION_KEPT = "restriction-kept", EffectKind.NODE_RESTRICTIONS
+    OBJECT_REPLACED = "object-replaced", EffectKind.REMOVED
+    SUSPENDED_AGAIN = "suspended-again", EffectKind.REMOVED
+    OBJECT_DELETED = "object-deleted", EffectKind.REMOVED
+    TOO_MANY_MISSED_RUNS = "too-many-missed-runs", EffectKind.REMOVED
+    PV_DROPPED = "pv-dropped", EffectKind.REMOVED
+    NETWORK_RECORDS = "network-records", EffectKind.NETWORK_RECORDS
+    SCHEDULED_AGAIN = "scheduled-again", EffectKind.RETURNS
+    RECREATED = "recreated", EffectKind.RETURNS
+    SOME_PODS_STOP = "some-pods-stop", EffectKind.SOME_REPLICAS_STOP
 
 
 class Effect(Frozen):
@@ -70,6 +141,7 @@ class Effect(Frozen):
         what: The description, which continues the sentence that ``subject`` begins.
         is_preventable: Whether it happens only because of `--no-protect`.
         pods: The pods that the operator must recreate.
+        reason: What it has in common with similar effects. Null for leaders, and before format 20.
     """
 
     kind: EffectKind
@@ -77,6 +149,11 @@ class Effect(Frozen):
     what: str
     is_preventable: bool = False
     pods: tuple[str, ...] = ()
+    reason: str | None = None  # not a `EffectReason`: a stored plan may come from a release with other reasons
+
+    @classmethod
+    def of(cls, reason: EffectReason, subject: str, what: str) -> Self:
+        return cls(kind=reason.kind, reason=reason.value, subject=subject, what=what)
 
 
 class ReadyWorkload(Frozen):
@@ -246,7 +323,7 @@ class Applications(Frozen):
         subjects = dict.fromkeys(effect.subject for effect in self.effects if effect.kind in stopped)
         what = "may have been interrupted by the restore, and may then count as Complete without having finished"
         effects = [effect for effect in self.effects if effect.kind is EffectKind.REPLICATED_DATA]
-        effects += [Effect(kind=EffectKind.FALSE_SUCCESS, subject=subject, what=what) for subject in subjects]
+        effects += [Effect.of(EffectReason.FALSE_SUCCESS, subject, what) for subject in subjects]
         return Applications(effects=tuple(effects), ready_before=self.ready_before, dead_webhooks=self.dead_webhooks)
 
 

@@ -1,29 +1,39 @@
 """The summary's lines about the applications. They name every kind of harm, and do not grow with the cluster.
 
-Effects are alike if they have the same kind, and their sentences begin with the same words. Each group of alike
-effects gets one line, which names or counts the others. Only a disruption that ends by itself may be merely counted.
+The effects are folded by their kinds and reasons, never by their sentences:
+
+    effects                                   described            the others are
+    on leaders, or of an older plan           all
+    older images, repeated runs               ten of each kind     counted
+    losses of data                            three of a reason    named, up to ten
+    disruptions that end by themselves        none                 counted, after one name
+    any other                                 one of a reason      counted, after one name
 """
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from orchestrator.core.leaders.wording import EFFECT_KINDS, leader_effects
-from orchestrator.core.model.applications import LASTING_DISRUPTIONS, Applications, Effect, EffectKind, describe_subject
+from orchestrator.core.model.applications import Applications, Effect, EffectKind, EffectReason, describe_subject
 from orchestrator.core.model.leaders import Leader, LeaderAction, LeaderState
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled
-from orchestrator.core.text import MAX_LISTED, name_first
+from orchestrator.core.text import MAX_LISTED, and_more, join_names
 
 MAX_FULL_EFFECTS = 3
-"""More effects than this are grouped."""
-_OPENING_WORDS = 3
-_DISRUPTIONS = {
-    EffectKind.SERVICE_DOWN: "without endpoints for a while",
-    EffectKind.ALL_REPLICAS_STOP: "down until a pod is ready",
-    EffectKind.RETURNS: "recreated",
-    EffectKind.SOME_REPLICAS_STOP: "losing some pods",
+"""More effects than this are folded."""
+_DISRUPTIONS: dict[str | None, str] = {
+    EffectReason.SERVICE_DOWN: "without endpoints for a while",
+    EffectReason.ALL_PODS_REPLACED: "down until a pod is ready",
+    EffectReason.RECREATED: "recreated",
+    EffectReason.SOME_PODS_STOP: "losing some pods",
 }
 """What ends by itself, with the words that follow its count."""
+_INDIVIDUAL = {
+    EffectKind.OLDER_IMAGE: "with an older image on their current volumes",
+    EffectKind.RUNS_AGAIN: "that may run again",
+}
+"""One of these cannot stand for another, such as Grafana for PostgreSQL. The words follow the count of the rest."""
 _DATA_LOSSES = (
     EffectKind.DISK_DELETED,
     EffectKind.NAMESPACE_DELETED,
@@ -87,42 +97,43 @@ def describe_worst(effects: Sequence[Effect], remark: str = "") -> list[str]:
     if len(effects) <= MAX_FULL_EFFECTS:
         return describe_effects(effects, remark)
     lines = []
-    for group in _group_alike(effect for effect in effects if not _ends_by_itself(effect)):
-        count = MAX_FULL_EFFECTS if group[0].kind in _DATA_LOSSES else 1
-        lines += describe_effects(group[:count], remark)
-        if others := group[count:]:
-            lines[-1] += f"; likewise {_name_others(others)}"
-    if disruptions := list(filter(_ends_by_itself, effects)):
+    for group in _group_alike(effect for effect in effects if effect.reason not in _DISRUPTIONS):
+        lines += _describe_group(group, remark)
+    if disruptions := [effect for effect in effects if effect.reason in _DISRUPTIONS]:
         lines.append(_describe_disruptions(disruptions))
     return lines
 
 
-def _ends_by_itself(effect: Effect) -> bool:
-    return effect.kind in _DISRUPTIONS and not effect.what.startswith(LASTING_DISRUPTIONS)
-
-
-def _describe_disruptions(effects: Sequence[Effect]) -> str:
-    """Name an object for the worst kind, and count the other kinds."""
-    worst = effects[0].kind
-    subjects = [effect.subject for effect in effects if effect.kind is worst]
-    counts = Counter(effect.kind for effect in effects if effect.kind is not worst)
-    others = [f"{count:,} {_DISRUPTIONS[kind]}" for kind, count in counts.items()]
-    return "; ".join((f"{name_first(subjects)}: {_DISRUPTIONS[worst]}", *others))
-
-
 def _group_alike(effects: Iterable[Effect]) -> list[list[Effect]]:
-    """Keep the effects on leaders apart, because each database needs a decision of its own."""
     groups: dict[object, list[Effect]] = {}
     for effect in effects:
-        key: object = (effect.kind, effect.is_preventable, *effect.what.split()[:_OPENING_WORDS])
-        if effect.kind in EFFECT_KINDS.values():
+        key: object = (effect.reason, effect.is_preventable)
+        if effect.reason is None:
             key = effect
+        elif effect.kind in _INDIVIDUAL:
+            key = effect.kind
         groups.setdefault(key, []).append(effect)
     return list(groups.values())
 
 
-def _name_others(effects: Sequence[Effect]) -> str:
-    subjects = [describe_subject(effect.subject) for effect in effects]
-    if effects[0].kind in _DATA_LOSSES:
-        return name_first(subjects, MAX_LISTED)
-    return name_first(subjects)
+def _describe_group(group: Sequence[Effect], remark: str) -> list[str]:
+    kind = group[0].kind
+    if kind in _INDIVIDUAL:
+        lines = describe_effects(group, remark)
+        if others := lines[MAX_LISTED:]:
+            return [*lines[:MAX_LISTED], f"{and_more(len(others))} {_INDIVIDUAL[kind]}; -v lists them"]
+        return lines
+    described, named = (MAX_FULL_EFFECTS, MAX_LISTED) if kind in _DATA_LOSSES else (1, 1)
+    lines = describe_effects(group[:described], remark)
+    if others := [describe_subject(effect.subject) for effect in group[described:]]:
+        lines[-1] += f"; likewise {join_names(others, named)}"
+    return lines
+
+
+def _describe_disruptions(effects: Sequence[Effect]) -> str:
+    """Name an object for the worst reason, and count the other reasons."""
+    worst = effects[0].reason
+    subjects = [effect.subject for effect in effects if effect.reason == worst]
+    counts = Counter(effect.reason for effect in effects if effect.reason != worst)
+    others = [f"{count:,} {_DISRUPTIONS[reason]}" for reason, count in counts.items()]
+    return "; ".join((f"{join_names(subjects, 1)}: {_DISRUPTIONS[worst]}", *others))

@@ -9,7 +9,7 @@ from orchestrator.core.report.documents import ParkedPodEntry
 from orchestrator.core.report.output import Lines, labelled
 from orchestrator.core.runs.parked_pods import left_parked, planned_pods
 from orchestrator.core.runs.result import StillParked
-from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, name_first, printable, shell_line
+from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, printable, shell_line
 from orchestrator.kubernetes.parked_pods import SCHEDULER
 
 
@@ -34,7 +34,7 @@ def released_lines(plan: Plan, parked: Sequence[StillParked], *, is_verbose: boo
         return ()
     advice = f"recreate {agree(len(names), 'this pod', 'these pods')} when convenient"
     if not is_verbose:
-        return (("released", f"{name_first(names)}: {advice}"),)
+        return (("released", f"{join_names(names, 1)}: {advice}"),)
     reason = f"a released pod keeps the scheduler name {SCHEDULER}, so a copy that Velero restores would stay Pending"
     return (
         ("released", f"{join_names(names)}: {advice}; {reason}"),

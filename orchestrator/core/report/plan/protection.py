@@ -12,7 +12,7 @@ from orchestrator.core.report.plan.jobs import (
     job_releases,
     reverted_work_subject,
 )
-from orchestrator.core.text import MAX_LISTED, ShellLine, agree, name_first, pluralize, printable
+from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, pluralize, printable
 
 
 def is_lasting_suspension(write: ProtectiveWrite) -> bool:
@@ -104,9 +104,9 @@ def _other_edits(plan: Plan) -> str | None:
     runs = [f"Job {write.name}" for write in others if write.kind is WriteKind.SUSPEND_JOB]
     parts = []
     if pvcs:
-        parts.append(f"reserves a PV until you recreate {name_first(pvcs)}")
+        parts.append(f"reserves a PV until you recreate {join_names(pvcs, 1)}")
     if runs:
-        parts.append(f"suspends {name_first(runs)}")
+        parts.append(f"suspends {join_names(runs, 1)}")
     count = len(others) - len(pvcs) - len(runs)
     if count and parts:
         parts.append(pluralize(count, "more edit"))

@@ -11,7 +11,6 @@ from orchestrator.core.text import (
     agree,
     format_duration,
     join_names,
-    name_first,
     pluralize,
     printable,
     shell_line,
@@ -86,7 +85,7 @@ def health_lines(
     shown = _shown_unconfirmed(health, is_verbose=is_verbose)
     unconfirmed = [*truncate_list(health.unchecked), *map(describe, shown)]
     if others := [_subject(workload) for workload in health.unconfirmed[len(shown) :]]:
-        unconfirmed.append(f"also {name_first(others)}; the report says why")
+        unconfirmed.append(f"also {join_names(others, 1)}; the report says why")
     lines += [(UNCONFIRMED_LABEL, text) for text in unconfirmed]
     lines += [(NOT_READY_LABEL, text) for text in truncate_list([describe(one) for one in health.not_back])]
     lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]

@@ -54,8 +54,8 @@ def test_many_effects_of_one_kind_do_not_hide_another_kind():
 
     lines = screen(snapshot, WEB[:2], NEW_WEB)
 
-    assert lines[1].endswith("; likewise Job shop/job-1 and 48 more")
-    assert lines[2] == "Deployment shop/web: down until a pod is ready"
+    assert lines[11] == "and 40 more that may run again; -v lists them"
+    assert lines[12] == "Deployment shop/web: down until a pod is ready"
     assert len(screen(snapshot, WEB[:2], NEW_WEB, shows_all=True)) == 52
 
 

@@ -38,7 +38,8 @@ class Teams:
             self._add_deployment(f"{team}-api{number}", "app:1")
         for number in range(3):
             self._add_deployment(f"{team}-web{number}", "app:2")
-        self._add_deployment(f"{team}-wiki", "app:2", **_DISK)
+        # Many older images on current volumes are not ordinary: up to ten get a line each.
+        self._add_deployment(f"{team}-wiki", "app:2" if team == "team0" else "app:1", **_DISK)
         for number in range(10):
             self._add_cron_job(f"{team}-report{number}", _FAILED if number == 0 else _COMPLETE)
         self.live += [workload("Deployment", f"{team}-preview"), volume(f"{team}-pv", team), pvc(team)]

@@ -17,7 +17,7 @@ from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.status import RunStatus, summarize_status
 from orchestrator.core.runs.progress import step_failure_error
 from orchestrator.core.runs.result import StepResult
-from orchestrator.core.text import truncate_list
+from orchestrator.core.text import join_names, truncate_list
 from orchestrator.distros import KUBLR
 from tests.support import builders
 from tests.support.observations import check_result
@@ -31,6 +31,15 @@ WORKERS = tuple(f"worker-{number}" for number in range(1, 201))
 def test_truncate_list() -> None:
     assert truncate_list([str(number) for number in range(10)])[-1] == "9"
     assert truncate_list([str(number) for number in range(1210)])[9:] == ("9", "and 1,200 more")
+    assert truncate_list(["a", "b"], 1, total=5, where="-v lists them") == ("a", "and 4 more; -v lists them")
+
+
+def test_join_names() -> None:
+    assert join_names(list("abcdef")) == "a, b, c, d, e, f"
+    assert join_names(list("abcdefg")) == "a, b, c and 4 more"
+    assert join_names(list("abcdefghijk"), 10) == "a, b, c, d, e, f, g, h, i, j and 1 more"
+    assert join_names(list("ab"), total=1002) == "a, b and 1,000 more"
+    assert join_names(list("abc"), 1, total=9) == "a and 8 more"
 
 
 def test_verbose_plan_shows_similar_commands_once(printed: Printed) -> None:

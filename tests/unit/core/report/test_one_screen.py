@@ -1,6 +1,5 @@
 """An ordinary plan and its result each fit one screen in a cluster of any size, and no danger is folded."""
 
-import random
 from dataclasses import replace
 
 import pytest
@@ -11,10 +10,6 @@ from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
 from orchestrator.core.model.applications import (
-    LASTING_DISRUPTIONS,
-    Applications,
-    Effect,
-    EffectKind,
     Protection,
     ProtectiveWrite,
     SuspensionCause,
@@ -37,7 +32,6 @@ WIDTH = 100
 PROMPT_LINES = 2
 """The question, and the empty line above it."""
 REPORT = f"/home/ops/.local/state/orchestrator/prod-1/{builders.RUN}/report.html"
-PASSING = (EffectKind.SERVICE_DOWN, EffectKind.ALL_REPLICAS_STOP, EffectKind.RETURNS, EffectKind.SOME_REPLICAS_STOP)
 
 
 def preview(plan, **fields):
@@ -80,31 +74,6 @@ def test_verbose_lists_what_is_folded(printed):
     assert [effect for effect in plan.applications.effects if effect.what not in shown] == []
     assert [write for write in plan.protective_writes if write.name not in shown] == []
     assert builders.DATA in result
-
-
-@pytest.mark.parametrize("seed", range(20))
-def test_no_kind_of_harm_hides_behind_others(seed):
-    chance = random.Random(seed)
-    kinds = sorted(chance.sample(list(EffectKind), chance.randint(1, 12)), key=list(EffectKind).index)
-    effects = []
-    for kind in kinds:
-        subjects = [f"Job shop/{kind}-{number}" for number in range(chance.choice([1, 2, 40]))]
-        effects += [Effect(kind=kind, subject=subject, what=f"suffers <{kind}>") for subject in subjects]
-    plan = builders.plan().model_copy(update={"applications": Applications(effects=tuple(effects))})
-
-    text = str(summary_lines(plan))
-
-    assert [kind for kind in kinds if kind not in PASSING and f"<{kind}>" not in text] == []
-
-
-@pytest.mark.parametrize("what", LASTING_DISRUPTIONS)
-@pytest.mark.parametrize("kind", [EffectKind.ALL_REPLICAS_STOP, EffectKind.RETURNS])
-def test_a_disruption_that_lasts_is_not_counted_among_those_that_end(kind, what):
-    passing = [Effect(kind=kind, subject=f"Deployment shop/web{number}", what="will be back") for number in range(5)]
-    effects = (*passing, Effect(kind=kind, subject="Deployment shop/pay", what=what))
-    plan = builders.plan().model_copy(update={"applications": Applications(effects=effects)})
-
-    assert ("", f"Deployment shop/pay: {what}") in summary_lines(plan)
 
 
 def test_a_result_with_few_commands_is_no_longer_than_one_with_many(printed):
