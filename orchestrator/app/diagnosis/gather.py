@@ -16,6 +16,7 @@ from orchestrator.app.sources.catalog import (
     list_scheduled_backups,
     query_schedules,
 )
+from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, outrun_backups
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.cost.live_keys import KEYS_PER_PAGE, key_page_query, newest_serving_member, read_key_page
@@ -38,6 +39,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.replay.rollbacks import without_rolled_back
 from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S, QUERY_S
@@ -186,7 +188,9 @@ async def _with_own_backups(
         if is_scheduled or observations.may_have_backups(host):
             to_list[host] = schedule
     backups, doubts = await find_backups(cluster, (to_list, unread), stored)
-    return replace(observations, schedules=schedules, backups=backups, backup_doubts=doubts)
+    rollbacks = await find_rollbacks(cluster, observations.masters)
+    backups = without_rolled_back(backups, rollbacks)
+    return replace(observations, schedules=schedules, backups=backups, backup_doubts=doubts, rollbacks=rollbacks)
 
 
 async def with_cron_backups(cluster: Cluster, observations: Observations, limit_s: float) -> Observations:
@@ -198,7 +202,8 @@ async def with_cron_backups(cluster: Cluster, observations: Observations, limit_
     files = files_to_read(await list_cron_files(cluster, observations), draft, observations.now_s)
     found = await read_cron_backups(cluster, observations, files, limit_s)
     doubts = {**observations.backup_doubts, **find_local_doubts(found)}
-    return replace(observations, backups={**observations.backups, **found}, backup_doubts=doubts)
+    backups = without_rolled_back({**observations.backups, **found}, observations.rollbacks)
+    return replace(observations, backups=backups, backup_doubts=doubts)
 
 
 async def diagnose_control_plane(cluster: Cluster, read_history: ReadHistory | None = None) -> Diagnosis:

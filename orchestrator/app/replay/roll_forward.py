@@ -12,10 +12,13 @@ from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.fetch import load_stored
+from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locate import locate_snapshot
+from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core.backups.locations import LatestScheduled, LocalLocation, Location, NewestInDirectory
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtRevision, BeforeDeletion
+from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.replay.timeline import OutOfReachError
 from orchestrator.errors import RefusedError
 
@@ -30,7 +33,7 @@ async def roll_forward(
 ) -> ReadableSnapshot:
     """Replay the WAL onto the named file or, among several backups, onto the newest that is older than the point."""
     keys = keys or KeySource(session, None)
-    choice = BaseChoice(replay.point)
+    choice = BaseChoice(replay.point, await _read_rollbacks(requested, replay, session))
     is_first = True
     while True:
         location = await locate_snapshot(requested, session, choice.pick)
@@ -43,19 +46,40 @@ async def roll_forward(
             replay = replace(replay, point=resolve_point(replay.point, base.path, known))
         spool = session.new_spool()
         try:
-            return await replay_snapshot(base, replay, wal, spool, is_named=choice.chosen is None)
+            replayed = await replay_snapshot(base, replay, wal, spool, is_named=choice.chosen is None)
         except RefusedError as error:
             # The error suggests another `--at`, for which `latest` could select a different backup. So name the file.
             if error.next_step and not isinstance(requested, LocalLocation):
                 error.next_step = replace(error.next_step, replaced_value=(typed, base.address))
             choice.rule_out_chosen()
-            if not (isinstance(error, OutOfReachError) and choice.has_candidate):
+            # A revision or a deletion may be in the history to which a rollback has returned.
+            is_undated = isinstance(replay.point, AtRevision | BeforeDeletion)
+            may_be_elsewhere = isinstance(error, OutOfReachError) or (is_undated and choice.rollback)
+            if not (may_be_elsewhere and choice.has_candidate):
                 raise
             if is_first and isinstance(replay.point, AtRevision | BeforeDeletion):  # cheaper than trying each backup
                 choice.narrow(await find_latest_time(replay.point, wal, spool))
                 if not choice.has_candidate:
                     raise
+        else:
+            if choice.rollback:
+                session.warn(f"{base.address} has the data that run {choice.rollback.run} has rolled back")
+            return replayed
         session.reporter.note(f"{base.address} cannot be replayed to that point: trying an older backup")
         is_first = False
         if base.spool:
             base.path.unlink()
+
+
+async def _read_rollbacks(
+    requested: Location | NewestInDirectory | LatestScheduled, replay: ReplayRequest, session: Session
+) -> tuple[Rollback, ...]:
+    """Return none if there is no backup to choose, or if the command works without the masters."""
+    match resolve_local(requested, session):
+        case NewestInDirectory() if replay.wal_directories and not session.needs_hosts:
+            return ()
+        case NewestInDirectory() | LatestScheduled():
+            cluster = await session.cluster()
+            observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
+            return await find_rollbacks(cluster, observation.facts_by_host)
+    return ()

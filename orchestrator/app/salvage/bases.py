@@ -19,6 +19,7 @@ from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import find_local_backups
 from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, take_snapshot
+from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, LatestScheduled, LocalLocation, NewestInDirectory
 from orchestrator.core.backups.salvage import (
@@ -226,7 +227,7 @@ class Bases:
 
     async def _try_backups(self, backups: SnapshotRequest, *, is_named: bool) -> None:
         """Try the newest backup, and older ones while the last was damaged or of another history."""
-        choice = BaseChoice(AtEnd())
+        choice = BaseChoice(AtEnd(), await find_rollbacks(self.cluster, self.surviving_data.masters))
         name = backups.typed or "the scheduled backups"
         for _ in range(_MAX_BACKUPS):
             previous = choice.chosen

@@ -20,6 +20,7 @@ from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.forecast import snapshot_time_s
+from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.runs.exclusions import Exclusion, find_exclusions
 from orchestrator.core.runs.past import PastRun
 from orchestrator.core.settings.upgrade import Versions
@@ -74,6 +75,7 @@ class Observations:
     files: Mapping[str, FileStates] = field(default_factory=dict)
     archives: Mapping[str, str] = field(default_factory=dict)
     runs: Sequence[PastRun] = ()
+    rollbacks: Sequence[Rollback] = ()
 
     @cached_property
     def membership(self) -> Membership:

@@ -4,7 +4,8 @@ import asyncio
 import json
 import shlex
 
-from tests.e2e.backup_years.site import SHARE
+from harness.kubernetes_objects import object_bytes
+from tests.e2e.backup_years.site import MANIFESTS, SHARE
 
 NEWEST = "$(grep -l '\"host\": \"{host}\"' demo-*.json | tail -n 1 | sed 's/json$//')"
 
@@ -99,6 +100,29 @@ async def etcd_starts_empty(site, host):
 async def the_operator_restores(site, host):
     site.run("orchestrator restore -i demo.yml --snapshot latest --override quorum-healthy")
     yield "ok"
+
+
+async def the_operator_rolls_back(site, host):
+    """The newest backup has the restored data, and the masters have returned to the older one's."""
+    await site.start(host, "backup", "wal")
+    site.run("orchestrator restore -i demo.yml --snapshot latest --override quorum-healthy")
+    await site.start(host, "backup", "wal")
+    discarded = json.loads(site.run("orchestrator backup status -i demo.yml --json"))["latest"].rpartition("/")[2]
+    site.run("orchestrator rollback -i demo.yml --confirm demo --no-protect")
+    site.put({"/registry/configmaps/default/later": object_bytes("v1", "ConfigMap", "default", "later", "uid")})
+    await site.start(host, "wal")
+    yield "ok"
+    get = "orchestrator snapshot get latest -i demo.yml configmaps later -n default --at end"
+    assert "later" in site.run(get)
+    await site.stop_etcd(site.masters)
+    destroy = "for db in /var/lib/etcd*/member/snap/db; do dd if=/dev/zero of=$db count=64 conv=notrunc; done"
+    await site.on(site.masters, f"{destroy}; mv /root/etcd.yaml {MANIFESTS}")
+    diagnosis = site.run("orchestrator check -i demo.yml", exit_code=3)
+    print(diagnosis)
+    assert discarded not in diagnosis
+    site.run(diagnosis.rpartition("next:")[2])
+    assert "later" in site.run(get)
+    await site.start(host, "backup", "wal")
 
 
 async def the_share_is_not_mounted(site, host):
