@@ -86,14 +86,14 @@ class BackupStore(Protocol):
 class ReadableDirectory(Protocol):
     """A directory with files of any kind. Every method raises OrchestratorError."""
 
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
-        """Return the regular files, and the links to them."""
+    async def list_files(self, subdirectory: str = "", after: str = "") -> list[ListedFile]:
+        """Return the regular files, and the links to them, whose names sort after ``after``."""
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
         """Return the names of the directories, and of the links to them."""
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
-        """Return the first bytes of a file."""
+        """Return the first bytes of a file, or all of a shorter one."""
 
 
 class StoredSnapshot(Protocol):

@@ -2,16 +2,22 @@
 
 import base64
 import hashlib
+import os
 import re
+import ssl
+from bisect import bisect_right
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from threading import Event, Thread
-from urllib.parse import parse_qs, urlsplit
+from unittest.mock import patch
+from urllib.parse import parse_qs, unquote, urlsplit
+from xml.sax.saxutils import escape
 
 CHUNK_BYTES = 64 << 10
+PAGE_KEYS = 1000
 
 
 @dataclass(frozen=True)
@@ -31,6 +37,8 @@ class Link:
 class S3(ThreadingHTTPServer):
     """Each download and each uploaded part takes the next link from its list. The last link is reused."""
 
+    request_queue_size = 128
+
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.objects: dict[str, bytes] = {}
@@ -41,6 +49,16 @@ class S3(ThreadingHTTPServer):
         self.policy: Callable[[str, Message], str] = lambda action, headers: ""
         """Returns the error code with which a request is refused, or nothing."""
         self.version = ""
+        self.offline: set[str] = set()
+        """The keys in Glacier."""
+        self.requests: list[str] = []
+        """The key of each download, and `?PREFIX` for each page of a listing."""
+        self.latency_s = 0.0
+        self.tls: ssl.SSLContext | None = None
+
+    def get_request(self):
+        connection, address = super().get_request()
+        return self.tls.wrap_socket(connection, server_side=True) if self.tls else connection, address
 
     @property
     def environment(self) -> dict[str, str]:
@@ -65,6 +83,14 @@ def serving() -> Iterator[S3]:
             server.shutdown()
 
 
+@contextmanager
+def serving_this_process() -> Iterator[S3]:
+    """Also point this process and its children at the server, without any other AWS setting."""
+    others = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    with serving() as server, patch.dict(os.environ, others | server.environment, clear=True):
+        yield server
+
+
 def _next(links: list[Link]) -> Link:
     return links.pop(0) if len(links) > 1 else links[0]
 
@@ -84,9 +110,10 @@ class _Handler(BaseHTTPRequestHandler):
 
     @property
     def key(self) -> str:
-        return urlsplit(self.path).path.split("/", 2)[2]
+        return unquote(urlsplit(self.path).path).removeprefix("/").partition("/")[2]
 
     def begin(self, status: int, size_bytes: int, headers: dict[str, str]) -> None:
+        self.server.closing.wait(self.server.latency_s)
         self.send_response(status)
         for name, value in {"Content-Length": str(size_bytes), "Connection": "close", **headers}.items():
             self.send_header(name, value)
@@ -122,9 +149,36 @@ class _Handler(BaseHTTPRequestHandler):
         content = self.server.objects.get(self.key)
         self.begin(404 if content is None else 200, len(content or b""), {"ETag": _etag(content or b"")})
 
+    def list_page(self) -> None:
+        query = {name: values[0] for name, values in parse_qs(urlsplit(self.path).query).items()}
+        prefix = query.get("prefix", "")
+        self.server.requests.append(f"?{prefix}")
+        keys = sorted(key for key in list(self.server.objects) if key.startswith(prefix))
+        last = query.get("continuation-token") or query.get("start-after", "")
+        entries = []
+        while (position := bisect_right(keys, last)) < len(keys) and len(entries) < PAGE_KEYS:
+            last = keys[position]
+            name, is_directory, _ = last.removeprefix(prefix).partition("/")
+            if is_directory and "delimiter" in query:
+                entries.append(f"<CommonPrefixes><Prefix>{escape(prefix + name)}/</Prefix></CommonPrefixes>")
+                last = f"{prefix}{name}/~"
+            else:
+                size = f"<Size>{len(self.server.objects[last])}</Size>"
+                modified = "<LastModified>2026-11-23T03:00:07Z</LastModified>"
+                entries.append(f"<Contents><Key>{escape(last)}</Key>{size}{modified}</Contents>")
+        entries.sort(key=lambda entry: entry.startswith("<CommonPrefixes>"))
+        if position < len(keys):
+            entries.append(f"<NextContinuationToken>{escape(last)}</NextContinuationToken>")
+        self.respond(200, f"<ListBucketResult>{''.join(entries)}</ListBucketResult>")
+
     def do_GET(self) -> None:
+        if "list-type=2" in self.path:
+            return None if self.refuses("list") else self.list_page()
+        self.server.requests.append(self.key)
         if self.refuses("get"):
             return None
+        if self.key in self.server.offline:
+            return self.respond(403, "<Error><Code>InvalidObjectState</Code></Error>")
         content = self.server.objects.get(self.key)
         if content is None:
             return self.fail(404)
@@ -133,12 +187,14 @@ class _Handler(BaseHTTPRequestHandler):
         link = _next(self.server.downloads)
         if link.status:
             return self.fail(link.status)
-        ranged = re.match(r"bytes=(\d+)-", self.headers.get("Range", ""))
+        ranged = re.match(r"bytes=(\d+)-(\d*)", self.headers.get("Range", ""))
         offset, headers = int(ranged[1]) if ranged else 0, {"ETag": _etag(content)}
+        rest = content[offset : int(ranged[2]) + 1] if ranged and ranged[2] else content[offset:]
+        if ranged and not rest:
+            return self.fail(416)
         if ranged:
-            headers["Content-Range"] = f"bytes {offset}-{len(content) - 1}/{len(content)}"
+            headers["Content-Range"] = f"bytes {offset}-{offset + len(rest) - 1}/{len(content)}"
         self.server.offsets.append(offset)
-        rest = content[offset:]
         self.begin(206 if ranged else 200, len(rest), headers)
         for chunk in self.pieces(link, len(rest)):
             self.wfile.write(rest[chunk])

@@ -14,6 +14,7 @@ from pathlib import Path
 from orchestrator.adapters.file_status import exists, is_directory, is_file
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.atomic_file import move_into_place
+from orchestrator.adapters.stores.listing import MissingFileError
 from orchestrator.adapters.stores.spool import Spool, cannot_write_error, create_private_file
 from orchestrator.adapters.user_file import read_file
 from orchestrator.core.backups.catalog import (
@@ -43,10 +44,10 @@ class LocalDirectory:
     def __init__(self, path: Path) -> None:
         self.path = path
 
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+    async def list_files(self, subdirectory: str = "", after: str = "") -> list[ListedFile]:
         directory = self.path / subdirectory
         with _read_errors(directory):
-            stats = {path.name: path.stat() for path in directory.iterdir() if is_file(path)}
+            stats = {path.name: path.stat() for path in directory.iterdir() if path.name > after and is_file(path)}
         return [ListedFile(name, status.st_size, status.st_mtime) for name, status in stats.items()]
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
@@ -57,7 +58,7 @@ class LocalDirectory:
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         path = self.path / name
         with _read_errors(path), path.open("rb") as file:
-            return file.read(size_bytes)
+            return file.read(min(size_bytes, path.stat().st_size))
 
 
 class BackupDirectory(LocalDirectory):
@@ -199,6 +200,8 @@ class LocalSnapshot:
 def _read_errors(path: Path) -> Iterator[None]:
     try:
         yield
+    except (FileNotFoundError, NotADirectoryError) as error:
+        raise MissingFileError(f"cannot read {path}: {error.strerror}") from error
     except OSError as error:
         raise UsageError(f"cannot read {path}: {error.strerror}") from error
 

@@ -76,11 +76,11 @@ class MasterDirectory:
         self._path = path
         self._scripts = scripts
 
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+    async def list_files(self, subdirectory: str = "", after: str = "") -> list[ListedFile]:
         path = posixpath.join(self._path, subdirectory)
         output = await self._query(Script(file="observe/directory.sh", values={"folder": path}))
         rows = re.findall(r"^([0-9]+) ([0-9]+) \./([^/\n]+)$", output.text, re.MULTILINE)
-        return [ListedFile(name, to_int(size), to_int(modified)) for size, modified, name in rows]
+        return [ListedFile(name, to_int(size), to_int(modified)) for size, modified, name in rows if name > after]
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
         path = posixpath.join(self._path, subdirectory)

@@ -44,6 +44,10 @@ _CHUNK_BYTES = 64 << 10
 _MAX_CAUSE_CHARACTERS = 300
 _CAUSES = (
     (r"BadScheme", "the endpoint is not https: set AWS_ALLOW_HTTP=true to allow that"),
+    (
+        r"InvalidCertificate\(\s*UnknownIssuer",
+        "the store's TLS certificate is from an unknown CA: set SSL_CERT_FILE to the file with that CA's certificate",
+    ),
     (r"InvalidCertificate\(\s*(\w+)", r"the store's TLS certificate is not trusted: \1"),
     (r"InvalidContentType", "the endpoint does not speak TLS"),
     (r'"(failed to lookup address[^"]*)"', r"\1"),
@@ -89,6 +93,11 @@ def is_denied(error: Exception) -> bool:
     return bool(re.search(r"AccessDenied|AuthorizationPermissionMismatch", str(error)))
 
 
+def is_offline(error: Exception) -> bool:
+    """Return whether the object is in an archive storage class. S3 reports that with the status of a denial."""
+    return bool(re.search(r"InvalidObjectState|BlobArchived", str(error)))
+
+
 def demands_checksum(error: Exception) -> bool:
     """Return whether S3 has refused an upload for its lack of a checksum, as a bucket with Object Lock does."""
     return bool(re.search(r"(?i)^HTTP 4.*(content-?md5|checksum)", describe_store_error(error)))
@@ -130,23 +139,26 @@ def open_client(
     )
 
 
-async def download(client: ObjectStore, key: str, limits: StoreTimeouts) -> AsyncIterator[bytes]:
-    """Yield an object in chunks, resuming if the connection breaks or stalls.
+async def download(
+    client: ObjectStore, key: str, limits: StoreTimeouts, max_bytes: int | None = None
+) -> AsyncIterator[bytes]:
+    """Yield an object or its first bytes in chunks, resuming if the connection breaks or stalls.
 
     Raises DownloadError or one of obstore's errors.
     """
     done_bytes, last_progress_s = 0, time.monotonic()
-    options: GetOptions = {}
+    options: GetOptions = {"range": (0, max_bytes)} if max_bytes else {}
     total_bytes: int | None = None
     while total_bytes is None or done_bytes < total_bytes:
         try:
             async with asyncio.timeout(limits.stalled_s):
                 response = await obstore.get_async(client, key, options=options)
-            total_bytes, options["if_match"] = response.meta["size"], response.meta["e_tag"]
+            total_bytes = min(response.meta["size"], max_bytes or response.meta["size"])
+            options["if_match"] = response.meta["e_tag"]
             chunks = response.stream(min_chunk_size=_CHUNK_BYTES)
             while chunk := await asyncio.wait_for(anext(chunks, None), limits.stalled_s):
                 done_bytes += len(chunk)
-                options["range"] = {"offset": done_bytes}
+                options["range"] = (done_bytes, total_bytes)
                 yield bytes(chunk)
                 last_progress_s = time.monotonic()
             if done_bytes >= total_bytes:

@@ -7,6 +7,7 @@ program never supplies them.
 import contextlib
 import math
 import posixpath
+import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from functools import cached_property
 from pathlib import Path
@@ -16,6 +17,7 @@ import obstore
 from obstore.exceptions import BaseError, PermissionDeniedError, UnauthenticatedError
 from obstore.store import ObjectStore
 
+from orchestrator.adapters.stores.listing import ArchivedFileError, InvalidKeyError, list_stored_backups
 from orchestrator.adapters.stores.object_client import (
     StoreTimeouts,
     check_credential_files,
@@ -24,6 +26,7 @@ from orchestrator.adapters.stores.object_client import (
     download,
     is_amazon,
     is_denied,
+    is_offline,
     open_client,
 )
 from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
@@ -32,24 +35,24 @@ from orchestrator.core.backups.catalog import (
     MAX_CHECKSUM_BYTES,
     MAX_METADATA_BYTES,
     METADATA_SUFFIX,
+    OFFLINE_FAULT,
     BackupMetadata,
     FileFingerprint,
     NameTakenError,
     StoredBackup,
     backup_file_names,
-    describe_stored_backup,
     format_metadata,
-    is_backup_of,
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.backups.locations import CREDENTIALS_HINTS, ObjectStoreLocation
+from orchestrator.core.text import printable
 from orchestrator.errors import LoginError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.ports import Progress
 
 if TYPE_CHECKING:
-    from obstore import PutResult
+    from obstore import ObjectMeta, PutResult
 
 _PART_BYTES = 5 << 20
 """The size of each part of a multipart upload.
@@ -65,6 +68,10 @@ _UPLOAD_HINT = "allow s3:PutObject; if the bucket requires encryption headers, s
 
 _METADATA_SERVICE = "169.254.169.254"
 """The address of the instance metadata service, from which a cloud machine gets its identity."""
+
+_PAGE_KEYS = 1000
+_AFTER_SLASH = chr(ord("/") + 1)
+_INVALID_KEY = re.compile(r'(?:Path|Error parsing Path) "(.*?)"(?: contained empty path segment|: Encountered illegal)')
 
 _Put = Callable[[ObjectStore], Awaitable["PutResult"]]
 
@@ -183,42 +190,53 @@ class ObjectStoreFiles:
         raise NameTakenError(f"{self._location.scheme}://{self._location.bucket}/{key}")
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
-        backups = []
-        with self._translated_errors(f"cannot list the backups in {self._location}"):
-            async for page in obstore.list(self._store, self._location.key or None):
-                for entry in page:
-                    directory, file = posixpath.split(entry["path"])
-                    if directory == self._location.key and is_backup_of(file, cluster):
-                        backups.append(
-                            describe_stored_backup(
-                                file, entry["size"], await self._read_metadata_file(metadata_path_for(file))
-                            )
-                        )
-        return tuple(sorted(backups, key=lambda backup: backup.name))
+        return await list_stored_backups(self, cluster)
 
-    async def _read_metadata_file(self, name: str) -> bytes:
-        try:
-            response = await obstore.get_async(self._store, self._key(name))
-            return bytes(await response.bytes_async()) if response.meta["size"] <= MAX_METADATA_BYTES else b""
-        except FileNotFoundError:
-            return b""
-
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
-        with self._translated_errors(f"cannot list the backups in {self._location}"):
-            listing = await obstore.list_with_delimiter_async(self._store, self._key(subdirectory) or None)
-        return [
-            ListedFile(posixpath.basename(entry["path"]), entry["size"], entry["last_modified"].timestamp())
-            for entry in listing["objects"]
-        ]
+    async def list_files(self, subdirectory: str = "", after: str = "") -> list[ListedFile]:
+        files, _ = await self._list(subdirectory, after)
+        return files
 
     async def list_subdirectories(self, subdirectory: str) -> list[str]:
+        _, directories = await self._list(subdirectory)
+        return directories
+
+    async def _list(self, subdirectory: str, after: str = "") -> tuple[list[ListedFile], list[str]]:
+        """Return the files and the subdirectories below a prefix."""
+        prefix = self._key(subdirectory).rstrip("/")
         with self._translated_errors(f"cannot list the backups in {self._location}"):
-            listing = await obstore.list_with_delimiter_async(self._store, self._key(subdirectory) or None)
-        return [posixpath.basename(prefix) for prefix in listing["common_prefixes"]]
+            if after:
+                return await self._list_after(prefix, after)
+            try:
+                listing = await obstore.list_with_delimiter_async(self._store, prefix or None)
+            except BaseError as error:
+                if not _INVALID_KEY.search(str(error)):
+                    raise
+                return await self._list_after(prefix, _AFTER_SLASH)  # this skips `PREFIX//NAME`
+        directories = [posixpath.basename(directory) for directory in listing["common_prefixes"]]
+        return [_listed_file(entry) for entry in listing["objects"]], directories
+
+    async def _list_after(self, prefix: str, after: str) -> tuple[list[ListedFile], list[str]]:
+        """Obstore takes either an offset or a delimiter. So start again behind a subdirectory that fills a page."""
+        start = posixpath.join(prefix, "")
+        files = []
+        directories = set()
+        pages = obstore.list(self._store, prefix or None, offset=start + after, chunk_size=_PAGE_KEYS)
+        while page := await anext(pages, None):
+            for entry in page:
+                name, is_directory, _ = entry["path"].removeprefix(start).partition("/")
+                if is_directory:
+                    directories.add(name)
+                else:
+                    files.append(_listed_file(entry))
+            if is_directory:
+                offset = start + name + _AFTER_SLASH
+                pages = obstore.list(self._store, prefix or None, offset=offset, chunk_size=_PAGE_KEYS)
+        return files, sorted(directories)
 
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         with self._translated_errors(f"cannot read {self._location.child(name)}"):
-            return bytes(await obstore.get_range_async(self._store, self._key(name), start=0, end=size_bytes))
+            chunks = download(self._downloader, self._key(name), self._limits, size_bytes)
+            return b"".join([chunk async for chunk in chunks])
 
     async def remove(self, file: str, *, with_archive: bool = True) -> None:
         with self._translated_errors(f"cannot remove {self._location.child(file)}"):
@@ -279,12 +297,22 @@ class ObjectStoreFiles:
             yield
         except FileNotFoundError as error:
             raise UsageError(f"{context}: no such {'bucket' if 'NoSuchBucket' in str(error) else 'object'}") from error
-        except (PermissionDeniedError, UnauthenticatedError) as error:
-            raise LoginError(f"{context}: the store refused: {describe_store_error(error)}; {hint}") from error
         except (BaseError, OSError) as error:
+            if is_offline(error):
+                raise ArchivedFileError(f"{context}: {OFFLINE_FAULT}") from error
+            if key := _INVALID_KEY.search(str(error)):
+                raise InvalidKeyError(
+                    f"{context}: the key {printable(key[1])} is not a valid path; rename it"
+                ) from error
+            if isinstance(error, PermissionDeniedError | UnauthenticatedError):
+                raise LoginError(f"{context}: the store refused: {describe_store_error(error)}; {hint}") from error
             if _METADATA_SERVICE in str(error):  # obstore tries this service last, if it finds no other credentials
                 raise LoginError(f"{context}: no credentials in the environment; {hint}") from error
             raise OrchestratorError(f"{context}: {describe_store_error(error)}", suggest_retry()) from error
+
+
+def _listed_file(entry: ObjectMeta) -> ListedFile:
+    return ListedFile(posixpath.basename(entry["path"]), entry["size"], entry["last_modified"].timestamp())
 
 
 async def _read_chunks(part: Path, progress: Progress) -> AsyncIterator[bytes]:

@@ -16,6 +16,7 @@ from orchestrator.adapters.ssh.connection import Connection, Timeouts
 from orchestrator.adapters.ssh.errors import SshError
 from orchestrator.adapters.ssh.route import resolve_login_endpoint
 from orchestrator.adapters.ssh.scope import current_scope
+from orchestrator.adapters.stores.listing import MissingFileError, list_stored_backups
 from orchestrator.adapters.stores.read_back import WrongContentError, unverified_upload_error, verify_upload
 from orchestrator.core.backups.catalog import (
     CHECKSUM_SUFFIX,
@@ -27,9 +28,7 @@ from orchestrator.core.backups.catalog import (
     NameTakenError,
     StoredBackup,
     backup_file_names,
-    describe_stored_backup,
     format_metadata,
-    is_backup_of,
     metadata_path_for,
 )
 from orchestrator.core.backups.foreign import ListedFile
@@ -170,33 +169,14 @@ class SftpFiles:
 
     async def list_backups(self, cluster: str = "") -> tuple[StoredBackup, ...]:
         """Return the backups of the given cluster, or of all clusters, sorted by name."""
-        backups = []
-        with self._translated_errors(f"{self._location}: cannot list the backups"):
-            for entry in await self._client.readdir(self._base_path):
-                file = _decode_name(entry.filename)
-                if is_backup_of(file, cluster):
-                    backups.append(
-                        describe_stored_backup(
-                            file, entry.attrs.size or 0, await self._read_metadata_file(metadata_path_for(file))
-                        )
-                    )
-        return tuple(sorted(backups, key=lambda backup: backup.name))
+        return await list_stored_backups(self, cluster)
 
-    async def _read_metadata_file(self, name: str) -> bytes:
-        try:
-            async with self._client.open(self._path(name), "rb") as file:
-                content = await file.read(MAX_METADATA_BYTES)
-        except asyncssh.SFTPNoSuchFile:
-            return b""
-        assert isinstance(content, bytes)
-        return content
-
-    async def list_files(self, subdirectory: str = "") -> list[ListedFile]:
+    async def list_files(self, subdirectory: str = "", after: str = "") -> list[ListedFile]:
         entries = await self._list_entries(subdirectory)
         files = []
         for name, attributes in entries.items():
             mode = attributes.permissions or stat.S_IFREG  # a server may omit any attribute
-            if stat.S_ISREG(mode):
+            if stat.S_ISREG(mode) and name > after:
                 files.append(ListedFile(name, attributes.size or 0, attributes.mtime or 0))
         return files
 
@@ -222,6 +202,8 @@ class SftpFiles:
     async def read_head(self, name: str, size_bytes: int) -> bytes:
         with self._translated_errors(f"cannot read {self._location.child(name)}"):
             async with self._client.open(self._path(name), "rb") as file:
+                if size_bytes > _CHUNK_BYTES:  # asyncssh would send requests far beyond the file's end
+                    size_bytes = min(size_bytes, (await file.stat()).size or size_bytes)
                 content = await file.read(size_bytes)
         assert isinstance(content, bytes)
         return content
@@ -285,7 +267,9 @@ class SftpFiles:
         try:
             yield
         except asyncssh.SFTPNoSuchFile as error:
-            raise UsageError(f"{context}: {error.reason}", suggest_external("sftp", self._location.login)) from error
+            raise MissingFileError(
+                f"{context}: {error.reason}", suggest_external("sftp", self._location.login)
+            ) from error
         except (asyncssh.Error, OSError) as error:
             is_lost = isinstance(error, asyncssh.SFTPConnectionLost | asyncssh.SFTPNoConnection)
             is_refusal = isinstance(error, asyncssh.SFTPError) and not is_lost  # such as a full disk, or no permission

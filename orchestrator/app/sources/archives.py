@@ -9,6 +9,7 @@ from pathlib import Path
 
 from orchestrator.adapters.stores import age
 from orchestrator.adapters.stores.archive import read_archive
+from orchestrator.adapters.stores.listing import list_cluster_files
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
@@ -196,7 +197,8 @@ async def list_archive_directory(directory: Location, cluster: Cluster) -> tuple
     for place in directories:
         try:
             async with open_directory(place, cluster) as opened:
-                locations.update({file.name: place.child(file.name) for file in await opened.list_files()})
+                files = await list_cluster_files(opened, cluster.inventory.cluster)
+                locations.update({name: place.child(name) for name in files})
         except OrchestratorError as error:
             problems.append(error.message)
     return locations, problems

@@ -12,6 +12,7 @@ from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.layout import print_warning
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.stores.directory import find_other_writer, list_local_backups
+from orchestrator.adapters.stores.listing import describe_backups, list_cluster_files
 from orchestrator.adapters.stores.master import MasterDirectory, list_master_backups
 from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
@@ -24,6 +25,7 @@ from orchestrator.core.backups.catalog import (
     BackupPicker,
     StoredBackup,
     describe_lacking_quorum,
+    is_backup_of,
     newer_faulty_backups,
     newest_good_backup,
 )
@@ -43,9 +45,11 @@ from orchestrator.core.backups.locations import (
     Location,
     NewestInDirectory,
     ObjectStoreLocation,
+    SftpLocation,
     parent_of,
     parse_location,
 )
+from orchestrator.core.backups.sample import group_by_cluster, next_to_read, take_sample
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalCoverage, wal_coverages
@@ -130,12 +134,42 @@ async def survey_at(location: Location, cluster: Cluster | None, known: Sequence
         return await survey_directory(directory, known)
 
 
-async def _search(location: Location, cluster: Cluster | None, name: str) -> Survey:
-    """List the named cluster's backups, and search further only if none is good."""
-    backups = await list_backups_at(location, cluster, name)
+async def search_backups(
+    location: Location, cluster: Cluster | None, name: str, pick: BackupPicker | None = newest_good_backup
+) -> Survey:
+    """List the named cluster's backups, and search further only if none is good.
+
+    With ``pick``, a store's backups that cannot change its choice may be left out.
+    """
+    if pick and isinstance(location, SftpLocation | ObjectStoreLocation):
+        backups = await _sample_backups(location, name, pick)
+    else:
+        backups = await list_backups_at(location, cluster, name)
     if any(backup.good for backup in backups):
         return Survey(backups)
     return await survey_at(location, cluster, backups)
+
+
+async def _sample_backups(
+    location: SftpLocation | ObjectStoreLocation, name: str, pick: BackupPicker
+) -> tuple[StoredBackup, ...]:
+    read: dict[str, StoredBackup] = {}
+
+    def choose(cluster_name: str, names: Sequence[str]) -> StoredBackup | None:
+        backups = [read[file] for file in names if file in read]
+        with suppress(OrchestratorError):  # the caller picks again, among all backups
+            return pick(backups, cluster_name, str(location), suggest_retry(), SystemClock().time())
+        return None
+
+    async with open_external_storage(location) as store:
+        files = await list_cluster_files(store, name)
+        groups = group_by_cluster(file for file in files if is_backup_of(file, name))
+        wanted = [*take_sample(names) for names in groups.values()]
+        while wanted:
+            backups = await describe_backups(store, wanted, files, are_first=not read)
+            read.update(zip(wanted, backups, strict=True))
+            wanted = [*next_to_read(names, read, choose(group, names)) for group, names in groups.items()]
+    return tuple(read[file] for file in sorted(read))
 
 
 async def wal_coverages_at(
@@ -163,7 +197,7 @@ async def newest_backup_at(
     reporter: Reporter | None = None,
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup of the named cluster in a local or remote directory. Raises OrchestratorError."""
-    return _pick_from(await _search(location, cluster, name), location, name, cluster, pick, reporter)
+    return _pick_from(await search_backups(location, cluster, name, pick), location, name, cluster, pick, reporter)
 
 
 def _pick_from(
@@ -234,7 +268,7 @@ async def list_good_backups(
         case NewestInDirectory(directory):
             cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
             name = session.inventory.cluster if session.has_inventory or cluster else ""
-            listings[directory] = (await _search(directory, cluster, name)).backups_of(name)
+            listings[directory] = (await search_backups(directory, cluster, name, pick=None)).backups_of(name)
     found, doubts = await good_backups(listings, session.connected)
     _warn_skipped(session.reporter, describe_skipped(Skipped(address, reason) for address, reason in doubts.items()))
     good = {location: backup for location, backup in found.items() if str(location) not in doubts}
@@ -245,7 +279,7 @@ async def list_good_backups(
 async def _newest_in_directory(directory: Location, session: Session, pick: BackupPicker) -> Location:
     cluster = await session.cluster(needs=[directory.host]) if isinstance(directory, HostLocation) else None
     name = session.inventory.cluster if session.has_inventory or cluster else ""
-    survey = await _search(directory, cluster, name)
+    survey = await search_backups(directory, cluster, name, pick)
     candidates = survey.foreign_candidates()
     if not candidates:
         return _announce_choice(session, *_pick_from(survey, directory, name, cluster, pick, session.reporter))

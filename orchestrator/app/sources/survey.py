@@ -3,15 +3,13 @@
 import asyncio
 import posixpath
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from orchestrator.adapters.stores.file_type import HEAD_BYTES
+from orchestrator.adapters.stores.listing import describe_backup, unreadable_backup
 from orchestrator.core.backups.catalog import (
-    MAX_METADATA_BYTES,
     StoredBackup,
-    describe_stored_backup,
-    metadata_path_for,
     strip_backup_suffix,
 )
 from orchestrator.core.backups.foreign import (
@@ -39,7 +37,7 @@ async def survey_directory(
 ) -> Survey:
     """``known`` are backups whose metadata has been read. Raises OrchestratorError if ``directory`` is unreadable."""
     files, skipped = await _walk(directory)
-    sizes = {file.name: file.size_bytes for file in files}
+    files_by_name = {file.name: file for file in files}
     known_by_file = {backup.file: backup for backup in known}
     reads_left = _MAX_FILES_READ if reads_content else 0
     slots = asyncio.Semaphore(_CONCURRENT_READS)
@@ -51,7 +49,7 @@ async def survey_directory(
         async with slots:
             # A damaged `.db` counts too, so that an older file does not silently take its place.
             if strip_backup_suffix(file.name):
-                return await _describe(directory, file, sizes.get(metadata_path_for(file.name), 0))
+                return await _describe(directory, file, files_by_name)
             if not reads_left:
                 return Skipped(file.name, "not opened", SnapshotLikelihood.UNDECIDED)
             reads_left -= 1
@@ -95,15 +93,11 @@ async def _walk(directory: ReadableDirectory) -> tuple[list[ListedFile], list[Sk
     return files, skipped
 
 
-async def _describe(directory: ReadableDirectory, file: ListedFile, metadata_bytes: int) -> StoredBackup:
-    backup = describe_stored_backup(file.name, file.size_bytes, b"")
-    if not metadata_bytes:
-        return backup
+async def _describe(directory: ReadableDirectory, file: ListedFile, files: Mapping[str, ListedFile]) -> StoredBackup:
     try:
-        text = await directory.read_head(metadata_path_for(file.name), min(metadata_bytes, MAX_METADATA_BYTES))
+        return await describe_backup(directory, file, files)
     except OrchestratorError as error:
-        return replace(backup, metadata_error=f"unreadable ({error.message})")
-    return describe_stored_backup(file.name, file.size_bytes, text)
+        return unreadable_backup(file, error)
 
 
 async def recognise(directory: ReadableDirectory, file: ListedFile) -> StoredBackup | Skipped:

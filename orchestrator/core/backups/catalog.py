@@ -31,6 +31,7 @@ _BACKUP_FILE = re.compile(r"(?P<name>.+?)\.db(\.zst|\.gz)?(\.age)?", re.DOTALL)
 """The name of a backup's file, which may be compressed, encrypted, or both."""
 MAX_METADATA_BYTES = 1 << 20
 """The size limit for reading a metadata file. The orchestrator never writes a larger one."""
+OFFLINE_FAULT = "it is in an archive storage class, such as Glacier, and must first be restored there"
 
 
 class FileFingerprint(Frozen):
@@ -128,6 +129,7 @@ class StoredBackup:
         good: Whether the backup has metadata and its file has the recorded size.
         metadata_error: Why the metadata file cannot be read, if it exists but is invalid.
         is_ours: For another tool's snapshot, whether its content shows that it is this cluster's; None if it may be.
+        is_offline: Whether its file or its metadata is in an archive storage class. It is then not good.
         modified_s: When its file was last written, or 0 if that is unknown.
     """
 
@@ -139,6 +141,7 @@ class StoredBackup:
     metadata: BackupMetadata | ScheduledBackupMetadata | None = None
     metadata_error: str = ""
     is_ours: bool | None = True
+    is_offline: bool = False
     modified_s: int = field(default=0, compare=False)
 
     @property
@@ -159,6 +162,8 @@ class StoredBackup:
         """Why the backup is not good, or an empty string if it is good."""
         if self.good:
             return ""
+        if self.is_offline:
+            return OFFLINE_FAULT
         if self.metadata:
             return f"it has {self.size_bytes:,} bytes, but was stored with {self.metadata.file.size_bytes:,}"
         return f"its metadata file is {self.metadata_error or 'missing'}"
@@ -300,7 +305,7 @@ def _newest_by_time(
     ``list_command`` is the command that lists the backups; every error suggests it.
 
     Raises UsageError if there is no good backup, or if two different clusters with this name have backups here. Raises
-    RefusedError if it is unclear which backup is the newest. That happens if a newer backup has unreadable metadata. It
+    RefusedError if it is unclear which backup is the newest. That happens if a newer backup cannot be read. It
     also happens if a backup is dated in the future, because either that date or this machine's clock may be wrong.
     """
     good = good_backups_of(backups, cluster)
@@ -309,7 +314,7 @@ def _newest_by_time(
     if newest is None:
         reasons = "".join(f"; {backup.file}: {backup.fault}" for backup in faulty[:3])
         raise UsageError(f"no good backup of {cluster} in {location}{reasons}", list_command)
-    if unreadable := next((backup for backup in faulty if backup.metadata_error), None):
+    if unreadable := next((backup for backup in faulty if backup.metadata_error or backup.is_offline), None):
         raise RefusedError(
             f"{unreadable.file} in {location} is newer than {newest.file}, but {unreadable.fault}; "
             "specify which file to use",

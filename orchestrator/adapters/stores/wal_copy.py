@@ -1,0 +1,46 @@
+"""List the copy of a WAL archive, in a local directory, over SFTP or in an object store. This needs no key."""
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from orchestrator.adapters.stores.listing import MissingFileError, map_concurrently
+from orchestrator.core.backups.foreign import ListedFile
+from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
+from orchestrator.core.replay.sources import list_segments
+from orchestrator.ports import ReadableDirectory
+
+PIECES_DIRECTORY = "pieces"
+
+
+async def list_wal_copy(backups: ReadableDirectory, series: Collection[str] | None = None) -> list[ListedFile]:
+    """Return the files in `wal/` beside the backups, of all series or of these. Their names are relative to `wal/`.
+
+    A year has 200,000 pieces, so only those are listed whose segment has no closed file, or is the last closed one.
+    Raises OrchestratorError.
+    """
+
+    async def directories_in(path: str) -> list[str]:
+        try:
+            return await backups.list_subdirectories(f"{ARCHIVE_DIRECTORY}/{path}")
+        except MissingFileError:
+            return []
+
+    async def files_in(path: str) -> list[ListedFile]:
+        try:
+            files = await backups.list_files(f"{ARCHIVE_DIRECTORY}/{path}")
+        except MissingFileError:
+            return []
+        return [replace(file, name=f"{path}/{file.name}") for file in files]
+
+    async def list_series(name: str) -> list[ListedFile]:
+        files = await files_in(name)
+        closed = list_segments(file.name.removeprefix(f"{name}/") for file in files if file.size_bytes)
+        replaced = {segment.file.partition(".")[0] for segment in closed[:-1]}
+        segments = set(await directories_in(f"{PIECES_DIRECTORY}/{name}")) - replaced
+        pieces = await map_concurrently(files_in, [f"{PIECES_DIRECTORY}/{name}/{each}" for each in sorted(segments)])
+        return [*files, *(piece for listing in pieces for piece in listing)]
+
+    names = {*await directories_in(""), *await directories_in(PIECES_DIRECTORY)} - {PIECES_DIRECTORY}
+    if series is not None:
+        names.intersection_update(series)
+    return [*files for files in await map_concurrently(list_series, sorted(names))]
