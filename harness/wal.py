@@ -4,6 +4,7 @@ import io
 from datetime import datetime
 
 from orchestrator.core.changes.inference import WriteInference
+from orchestrator.core.replay.pieces import SegmentContent
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import WalPlace, WalSource, list_segments
@@ -129,7 +130,7 @@ def read_copies(consumer, copies, kinds=None, is_enough=None):
     sequence = WalSequence(sources, consumer, is_enough)
     while step := sequence.next_segment():
         fetched.append((step[0].directory, step[1].sequence))
-        sequence.feed(memoryview(copies[step[0].directory][step[1].file]))
+        sequence.feed(SegmentContent(memoryview(copies[step[0].directory][step[1].file])))
     return sequence, fetched
 
 

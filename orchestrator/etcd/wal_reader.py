@@ -26,7 +26,7 @@ MAX_SEGMENT_BYTES = 128 << 20
 _MAX_PENDING_BYTES, _ENTRY_OVERHEAD_BYTES = 128 << 20, 256
 _SECTOR_BYTES, _PAGE_BYTES = 512, 4096
 _MAX_FALSE_STARTS = 64
-"""How many times ``read_last_position`` may mistake data for a record before it stops. Each costs another pass."""
+"""How many times ``find_last_records`` may mistake data for a record before it stops. Each costs another pass."""
 
 
 class RaftEntry(NamedTuple):
@@ -43,6 +43,14 @@ class WalOwner(NamedTuple):
 
     member_id: str
     cluster_id: str
+
+
+class LastRecords(NamedTuple):
+    """Where a run of records begins and ends, and the term and index of its last entry."""
+
+    start: int
+    end: int
+    position: tuple[int, int]
 
 
 class WalReader:
@@ -145,13 +153,19 @@ def read_owner(head: bytes) -> WalOwner | None:
         return None
 
 
-def find_damage(last_segment: memoryview) -> int | None:
-    """Return the offset of the first bad frame in a WAL's last segment; None if there is none, or if it is torn."""
+def find_intact_end(segment: memoryview) -> tuple[int, int]:
+    """Return the offset and the checksum after the last record before a bad frame."""
     end, previous_crc = 0, 0
-    for kind, crc, data, following in read_records(last_segment, 0):
+    for kind, crc, data, following in read_records(segment, 0):
         if kind != wal.CRC and crc32c(data, previous_crc) != crc:
             break
         end, previous_crc = following, crc
+    return end, previous_crc
+
+
+def find_damage(last_segment: memoryview) -> int | None:
+    """Return the offset of the first bad frame in a WAL's last segment; None if there is none, or if it is torn."""
+    end, _ = find_intact_end(last_segment)
     rest = last_segment[end:]
     return end if length_without_zeros(rest) and not _is_torn(rest) else None
 
@@ -167,12 +181,18 @@ def without_growth(second_read: memoryview, first_damage: int) -> memoryview:
 
 
 def read_last_position(tail: bytes) -> tuple[int, int] | None:
-    """Return the term and index of the last entry in the final bytes of a segment, or None if it cannot be found.
+    """Return the term and index of the last entry in the final bytes of a segment, or None if it cannot be found."""
+    records = find_last_records(memoryview(tail))
+    return records.position if records else None
 
-    ``tail`` must start at a multiple of 8 bytes, but may start inside a record. Each record's checksum continues that
+
+def find_last_records(view: memoryview) -> LastRecords | None:
+    """Return the unbroken run of records with which the final bytes of a segment end, or None if it has no entry.
+
+    ``view`` must start at a multiple of 8 bytes, but may start inside a record. Each record's checksum continues that
     of the previous record, so a real record boundary is one from which the following checksums match.
     """
-    view, data_end, start = memoryview(tail), length_without_zeros(memoryview(tail)), 0
+    data_end, start = length_without_zeros(view), 0
     false_starts = 0
     while start < data_end and false_starts < _MAX_FALSE_STARTS:
         position, previous_crc, end = None, None, start
@@ -188,7 +208,7 @@ def read_last_position(tail: bytes) -> tuple[int, int] | None:
                 position = entry.term, entry.raft_index
             previous_crc, end = crc, following
         if position and _is_torn(view[end:]):
-            return position
+            return LastRecords(start, end, position)
         false_starts += bool(position)
         start = max(end, start + FRAME_BYTES)
     return None

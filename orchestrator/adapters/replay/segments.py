@@ -1,13 +1,17 @@
 """Find the segments of a WAL in the laptop's directories, and unpack a segment into memory."""
 
+import glob
 import os
+import zlib
 from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.adapters.listing import suggest_listing
 from orchestrator.adapters.stores.age import decrypt_bytes, require_identity
+from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
+from orchestrator.core.backups.wal_pieces import PIECES_DIRECTORY, Piece
 from orchestrator.core.hosts.queries import decompress_output
-from orchestrator.core.replay.sources import TAIL_BYTES, WalPlace, WalSource, list_segments
+from orchestrator.core.replay.sources import TAIL_BYTES, WalPlace, WalSource, archive_sources, list_segments
 from orchestrator.errors import UsageError
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import WalError, length_without_zeros
@@ -17,6 +21,8 @@ from orchestrator.etcd.wal_reader import (
     read_last_position,
     read_owner,
 )
+
+_GZIP_WINDOW = 16 + zlib.MAX_WBITS
 
 
 def find_local_sources(directory: Path) -> list[WalSource]:
@@ -33,12 +39,31 @@ def find_local_sources(directory: Path) -> list[WalSource]:
             *directory.glob("*/"),
             *directory.glob("wal/*/"),
         )
-        sources = [source for path in dict.fromkeys(candidates) if (source := _read_source(path))]
+        found = {source.directory: source for path in dict.fromkeys(candidates) if (source := _read_source(path))}
+        found |= {source.directory: source for source in _find_series_with_pieces(directory)}
+        sources = list(found.values())
     except OSError as error:
         raise UsageError(f"cannot read the WAL in {directory}: {error.strerror}", suggest_listing(directory)) from error
     if not sources:
         raise UsageError(f"{directory} has no segments of etcd's WAL (*.wal)", suggest_listing(directory))
     return sources
+
+
+def _find_series_with_pieces(directory: Path) -> list[WalSource]:
+    """Look for pieces in a directory of backups, in its archive, or beside one series of an archive."""
+    places = ((directory / ARCHIVE_DIRECTORY, "*"), (directory, "*"), (directory.parent, glob.escape(directory.name)))
+    for archive, pattern in places:
+        names = []
+        for series in archive.glob(f"{PIECES_DIRECTORY}/{pattern}/"):
+            closed = [path.name for path in (archive / series.name).glob("*.wal.gz*")]
+            names += [f"{series.name}/{file}" for file in closed]
+            closed_segments = {file.partition(".")[0] for file in closed}
+            for segment in series.glob("*/"):
+                if segment.name not in closed_segments:  # a copy may have a year of those
+                    names += [path.relative_to(archive).as_posix() for path in segment.iterdir()]
+        if names:
+            return archive_sources("", str(archive), names)
+    return []
 
 
 def _read_source(directory: Path) -> WalSource | None:
@@ -72,11 +97,7 @@ def unpack_segment(stored: bytes, name: str, identity: Path | None = None) -> me
     """Decrypt and decompress a segment as needed. Raises WalError, or UsageError if the secret key is missing."""
     if len(stored) > MAX_SEGMENT_BYTES:  # the read was cut short, which would be mistaken for a torn last write
         raise WalError(f"it has more than {MAX_SEGMENT_BYTES >> 20} MiB")
-    if name.endswith(".age"):
-        try:
-            stored = decrypt_bytes(stored, require_identity(identity, name), name)
-        except OSError as error:
-            raise WalError("its encrypted content is damaged") from error
+    stored = _decrypt(stored, name, identity)
     if not stored.startswith(b"\x1f\x8b"):
         return memoryview(stored)
     content = bytearray()
@@ -86,3 +107,26 @@ def unpack_segment(stored: bytes, name: str, identity: Path | None = None) -> me
     except ResponseError as error:
         raise WalError(str(error)) from error
     return memoryview(content).toreadonly()
+
+
+def unpack_piece(stored: bytes, piece: Piece, path: str, identity: Path | None) -> bytes:
+    """Like ``unpack_segment``, but only a whole file is accepted: its end would pass for the end of the WAL."""
+    if len(stored) != piece.size_bytes:
+        raise WalError(f"it has {len(stored)} bytes instead of {piece.size_bytes}")
+    decompressor = zlib.decompressobj(_GZIP_WINDOW)
+    try:
+        content = decompressor.decompress(_decrypt(stored, path, identity), MAX_SEGMENT_BYTES)
+    except zlib.error as error:
+        raise WalError("its compressed content is damaged") from error
+    if not decompressor.eof:
+        raise WalError("its compressed content is damaged")
+    return content
+
+
+def _decrypt(stored: bytes, name: str, identity: Path | None) -> bytes:
+    if not name.endswith(".age"):
+        return stored
+    try:
+        return decrypt_bytes(stored, require_identity(identity, name), name)
+    except OSError as error:
+        raise WalError("its encrypted content is damaged") from error

@@ -7,21 +7,24 @@ import asyncio
 import posixpath
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import batched
 from pathlib import Path
 
-from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_segment
+from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_piece, unpack_segment
 from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.sudo_log import warn_of_sudo_log
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
+from orchestrator.core.backups.wal_pieces import Piece
 from orchestrator.core.backups.writers import read_untrusted
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.ancestors import Ancestor
+from orchestrator.core.replay.pieces import PieceLayer, SegmentContent
 from orchestrator.core.replay.reading import EntryConsumer, IsEnough, WalSequence
 from orchestrator.core.replay.sources import (
     MAX_LISTING_BYTES,
@@ -32,7 +35,7 @@ from orchestrator.core.replay.sources import (
     parse_wal_listing,
 )
 from orchestrator.core.text import hosts_by_cause, printable
-from orchestrator.errors import UsageError
+from orchestrator.errors import MissingIdentityError, UsageError
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
 from orchestrator.kubernetes.fields import Decrypt, without_keys
@@ -40,6 +43,7 @@ from orchestrator.ports import Reporter
 
 _HEAD_BYTES = {".wal": 2 << 20, ".gz": 1 << 20}
 """Enough of a segment for the first renewals of the control plane's Leases."""
+_PIECES_AT_ONCE = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,9 +103,31 @@ class WalAccess:
                 sequence.fail(error.message)
         return sequence
 
-    async def _fetch_in_time(self, source: WalSource, segment: Segment) -> memoryview:
+    async def _fetch_in_time(self, source: WalSource, segment: Segment) -> SegmentContent:
         async with asyncio.timeout_at(self.deadline_s):
-            return await self.fetch(source, segment)
+            if segment.pieces:
+                return await self._fetch_pieces(source, segment.pieces)
+            return SegmentContent(await self.fetch(source, segment))
+
+    async def _fetch_pieces(self, source: WalSource, pieces: Sequence[Piece]) -> SegmentContent:
+        """Lay a segment's pieces over each other. Raises UsageError if the secret key opens none of them."""
+        layer = PieceLayer()
+        key_errors = []
+        for batch in batched(pieces, _PIECES_AT_ONCE, strict=False):
+            reads = (self._read_file(source, source.path_of(piece)) for piece in batch)
+            for piece, stored in zip(batch, await asyncio.gather(*reads, return_exceptions=True), strict=True):
+                try:
+                    if isinstance(stored, BaseException):
+                        raise stored
+                    layer.add(piece, unpack_piece(stored, piece, source.path_of(piece), self.identity))
+                except WalError as error:
+                    layer.skip(piece, str(error))
+                except UsageError as error:  # a damaged header looks like another key's
+                    key_errors.append(error)
+                    layer.skip(piece, error.message)
+        if len(key_errors) == len(pieces) and (len(pieces) > 1 or isinstance(key_errors[0], MissingIdentityError)):
+            raise key_errors[0]
+        return await asyncio.to_thread(layer.finish)
 
     async def fetch(self, source: WalSource, segment: Segment) -> memoryview:
         """Return a segment's content. Raises WalError, or UsageError if a secret key is missing.
@@ -125,7 +151,13 @@ class WalAccess:
 
     async def fetch_once(self, source: WalSource, segment: Segment, head_bytes: int | None = None) -> memoryview:
         """Like ``fetch``, but the end of a segment that etcd is writing may look damaged."""
+        if segment.pieces:
+            return (await self._fetch_pieces(source, segment.pieces)).records
         path = f"{source.directory}/{segment.file}"
+        return unpack_segment(await self._read_file(source, path, head_bytes), path, self.identity)
+
+    async def _read_file(self, source: WalSource, path: str, head_bytes: int | None = None) -> bytes:
+        """Return a segment or a piece as it is stored. Raises WalError."""
         if source.host:
             assert self.cluster is not None
             values = {"path": path, "head_bytes": str(head_bytes or "")}
@@ -134,9 +166,9 @@ class WalAccess:
             output = await self.cluster.query(source.host, script, MAX_SEGMENT_BYTES)
             if output.exit_code != 0:
                 raise WalError(printable(output.reason))
-            return unpack_segment(output.stdout, path, self.identity)
+            return output.stdout
         try:
-            return unpack_segment(read_segment_file(Path(path), head_bytes), path, self.identity)
+            return read_segment_file(Path(path), head_bytes)
         except OSError as error:
             raise WalError(error.strerror) from error
 

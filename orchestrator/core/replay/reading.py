@@ -7,6 +7,7 @@ fails. A copy is read until it ends or is damaged. Reading then continues with a
 from collections.abc import Callable, Iterable, Sequence, Set
 from typing import Protocol
 
+from orchestrator.core.replay.pieces import SegmentContent
 from orchestrator.core.replay.sources import Segment, WalPlace, WalSource, in_order_of_preference, would_win_election
 from orchestrator.core.text import agree, pluralize
 from orchestrator.etcd.wal import WalError
@@ -74,6 +75,7 @@ class WalSequence:
         self.problems: dict[WalSource, str] = {}
         self._last_read: dict[WalSource, Segment] = {}
         self._gap_ends: dict[WalSource, int] = {}
+        self._cut_short: set[WalSource] = set()  # the copies whose last pieces are unreadable
         self._source: WalSource | None = None
         self._segments: list[Segment] = []
         self._reader = WalReader()
@@ -95,10 +97,13 @@ class WalSequence:
                 self._continue_archived_wal()
         return (self._source, self._segments[0]) if self._source and self._segments else None
 
-    def feed(self, content: memoryview) -> None:
+    def feed(self, segment: SegmentContent) -> None:
         """Pass the entries of the segment that ``next_segment`` returned to the consumer."""
         source, is_last = self._source, len(self._segments) == 1
         assert source is not None
+        content = segment.records
+        if segment.is_cut_short:
+            self._cut_short.add(source)
         try:
             owner = self._require_owner(content)
             for entry in self._reader.read(content, is_last=is_last and source.kind is not WalPlace.ARCHIVE):
@@ -106,17 +111,22 @@ class WalSequence:
                 if self._is_enough and self._is_enough(source):
                     self.has_enough, self._segments = True, []
                     return
+            if segment.is_cut_short:
+                self.fail(f"{self._segments[0].file}: {segment.fault}")
+                return
             if is_last:
                 self._finish(source, owner)
         except UnreplayableEntryError as error:
             self._inexact_reason = str(error)
             self.fail(str(error))
+        except GapError as error:
+            self._gap_ends[source] = error.last_missing
+            self.fail(f"{error} ({segment.fault})" if segment.fault else str(error))
         except ForeignWalError as error:
-            if isinstance(error, GapError):
-                self._gap_ends[source] = error.last_missing
+            self._cut_short.discard(source)
             self.fail(str(error))
         except (WalError, WireError) as error:
-            self.fail(f"{self._segments[0].file}: {error}")
+            self.fail(f"{self._segments[0].file}: {segment.fault or error}")
         else:
             self._last_read[source] = self._segments.pop(0)
 
@@ -184,7 +194,12 @@ class WalSequence:
             return False
         if self.used and not self._may_be_same_cluster(source):
             return False
-        return not self._finished_source or self._finished_source.kind is WalPlace.ARCHIVE or self._is_ahead(source)
+        finished = self._finished_source
+        if not finished or finished.kind is WalPlace.ARCHIVE:
+            return True
+        # The only master that is left may have stopped long before the others.
+        is_outdated = finished.kind is WalPlace.LIVE and source.newest_piece_s > finished.written_s
+        return is_outdated or self._is_ahead(source)
 
     def _is_ahead(self, source: WalSource) -> bool:
         """Return whether a copy of the same history is known to end later than the one that was read to its end."""
@@ -194,6 +209,10 @@ class WalSequence:
             if self._finished_source.kind is WalPlace.ARCHIVE
             else source.is_peer_of(self._finished_source)
         )
+        if source.newest_piece_s and source in self._gap_ends:
+            return True
+        if source in self._cut_short:  # only the clocks can show whether the other copy has the unreadable writes
+            return source.newest_piece_s >= max(self._finished_source.newest_piece_s, self._finished_source.written_s)
         if source.kind is WalPlace.ARCHIVE:  # the archiver starts a new series after it has missed a segment
             is_same_history = bool(source.history) and source.history == self._finished_source.history
             return is_same_history and source.segments[0].first_index > self._end[1] + 1
@@ -223,6 +242,10 @@ class WalSequence:
     def _finish(self, source: WalSource, owner: WalOwner) -> None:
         """Handle a copy's last entries, which it does not mark as committed: use them if other WALs confirm them."""
         are_all_committed = would_win_election(source, self._sources, self._consumer.is_quorum)
+        if source.newest_piece_s:  # the masters copy at different moments, so only a single voter is a quorum
+            are_all_committed = self._consumer.is_quorum({owner.member_id})
+            if self._reader.pending:
+                require_no_gap(self._consumer.index, self._reader.pending[0])
         for entry in self._reader.pending:
             if are_all_committed or entry.raft_index <= self._consumer.index:
                 self._feed_consumer(source, entry, owner)

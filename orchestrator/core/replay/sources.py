@@ -7,11 +7,13 @@ cluster got.
 import binascii
 import re
 from base64 import b64decode
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence, Set
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import override
 
+from orchestrator.core.backups.wal_pieces import Piece, parse_piece
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.fact_blocks import parse_facts
@@ -38,11 +40,16 @@ class WalPlace(IntEnum):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Segment:
-    """One file of a WAL. Its name gives its sequence number and, roughly, the index of its first entry."""
+    """One file of a WAL. Its name gives its sequence number and, roughly, the index of its first entry.
+
+    Attributes:
+        pieces: If an archive has no such file because the segment was still open, its pieces, in order.
+    """
 
     sequence: int
     first_index: int
     file: str
+    pieces: tuple[Piece, ...] = field(default=(), hash=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +91,16 @@ class WalSource:
         match = _ARCHIVE_SERIES.search(self.directory)
         return match[1] if match else ""
 
+    @property
+    def newest_piece_s(self) -> int:
+        """When the last piece of the last segment was copied; 0 if that segment is not in pieces."""
+        pieces = self.segments[-1].pieces
+        return pieces[-1].time_s if pieces else 0
+
+    def path_of(self, piece: Piece) -> str:
+        """Return a piece's path. The pieces of all series are beside their directories."""
+        return f"{self.directory.rpartition('/')[0]}/{piece.name}"
+
     def segments_from(self, index: int) -> tuple[Segment, ...]:
         """Return the segment with this entry and all later ones, or all segments if they start right after it."""
         for wanted in (index, index + 1):
@@ -107,12 +124,34 @@ class WalSource:
 
 
 def list_segments(files: Iterable[str]) -> tuple[Segment, ...]:
-    """Return the WAL segments among these file names, oldest first. They may be compressed and encrypted."""
+    """Return the WAL segments among these file names, oldest first. They may be compressed and encrypted.
+
+    A piece is given by its path in the archive. It counts only if its segment has no file.
+    """
     segments = {}
+    pieces: defaultdict[tuple[int, int], list[Piece]] = defaultdict(list)
     for file in sorted(files, reverse=True):  # of several copies of a segment, the plain one comes last and wins
         if (match := _SEGMENT_FILE.fullmatch(file)) and (position := segment_position(match[1])):
             segments[position] = Segment(*position, file)
+        elif piece := parse_piece(file):
+            pieces[piece.sequence, piece.first_index].append(piece)
+    for position in pieces.keys() - segments.keys():
+        file = f"{position[0]:016x}-{position[1]:016x}.wal"
+        segments[position] = Segment(*position, file, tuple(sorted(pieces[position])))
     return tuple(sorted(segments.values()))
+
+
+def archive_sources(host: str, archive: str, names: Iterable[str]) -> list[WalSource]:
+    """Return a source for each series of an archive, given the paths of the files in it."""
+    files: defaultdict[str, list[str]] = defaultdict(list)
+    for name in names:
+        series, _, file = name.partition("/")
+        if piece := parse_piece(name):
+            files[piece.series].append(name)
+        elif _ARCHIVE_SERIES.fullmatch(series):
+            files[series].append(file)
+    segments = {series: list_segments(files[series]) for series in sorted(files)}
+    return [WalSource(host, f"{archive}/{name}", WalPlace.ARCHIVE, found) for name, found in segments.items() if found]
 
 
 def parse_wal_listing(host: str, text: str) -> list[WalSource]:
