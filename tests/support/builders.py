@@ -244,7 +244,7 @@ def plan(
         overrides=tuple(sorted(overrides)),
         host_keys={host.name: f"SHA256:{host.name}" for host in cluster.hosts},
         findings=check_all(cluster, snapshot, views, overrides, RestoreMethod(strategy)),
-        lost=(*describe_data_loss(snapshot, views), *left_out_warnings(cluster, strategy, members)),
+        losses=(*describe_data_loss(snapshot, views), *left_out_warnings(cluster, strategy, members)),
         host_volumes=host_volume_words(pods.volumes if pods else ()),
         estimate=estimate_restore(cluster, snapshot, views, strategy, origin=origin),
         files=scripts_used_by(phases, scripts()),

@@ -42,6 +42,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.join.planner import JoinPlanner
@@ -126,7 +127,7 @@ async def plan_join(cluster: Cluster, host: str, overrides: frozenset[str], etcd
         relay=await discover_relay_links(cluster, facts_by_host),
         overrides=tuple(sorted(overrides)),
         findings=findings,
-        lost=(f"any etcd data on {host}: it will be replaced with the other members' data",),
+        losses=losses_of(LossReason.JOIN, [f"any etcd data on {host}: the other members' data will replace it"]),
     )
 
 

@@ -38,6 +38,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding, apply_overrides, sort_findings, unchecked
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.plans.join.empty_machine import ReplacementPlanner, describe_removals
@@ -93,7 +94,7 @@ async def plan_replacement(
         relay=await discover_relay_links(cluster, facts_by_host),
         overrides=tuple(sorted(overrides)),
         findings=findings,
-        lost=describe_removals(new),
+        losses=losses_of(LossReason.JOIN, describe_removals(new)),
         newcomer=replace(new_master, accepted=remaining_differences(new, expected)),
     )
 

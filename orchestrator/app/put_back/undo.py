@@ -17,6 +17,7 @@ from orchestrator.core.hosts.parse_member import parse_trust
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.put_back import PutBackUndoPlanner, saved_path, stopped_units, written_paths
 from orchestrator.core.plans.recheck import with_recheck
@@ -43,9 +44,10 @@ async def plan_undo_put_back(
     await asyncio.gather(*(_require_unfinished(cluster, host, undone.run) for host in units))
     if refusal := refuse_running(units, facts_by_host, cluster.inventory):
         raise refusal
-    lost = tuple([line for host in units for line in await _describe_changes(cluster, undone, host)])
+    changes = [line for host in units for line in await _describe_changes(cluster, undone, host)]
+    lost = losses_of(LossReason.UNDO, changes)
     phases = undo.undo_phases()
-    plan = assemble_plan(cluster, PlanKind.ABORT, run, facts_by_host, phases, estimate, undoes=undone.run, lost=lost)
+    plan = assemble_plan(cluster, PlanKind.ABORT, run, facts_by_host, phases, estimate, undoes=undone.run, losses=lost)
     return with_recheck(plan, facts_by_host, cluster.scripts) if kind is PlanKind.ROLLBACK else plan
 
 

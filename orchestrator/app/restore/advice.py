@@ -17,6 +17,7 @@ from orchestrator.core.checks.outage import needs_diagnosis, no_diagnosis_findin
 from orchestrator.core.hosts.history import doubt_about_history, revisions_since_restore
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked
+from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import event_time
 from orchestrator.core.settings.upgrade import has_upgrade_begun
@@ -42,12 +43,13 @@ async def with_advice(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> 
         optional(_describe_writes_since_restore(plan, checked, cluster), timeouts.ADVICE_S),
     )
     findings = (*plan.findings, *outage.findings, *wals.findings)
-    lost = list(plan.lost)
+    losses = list(plan.losses)
     if isinstance(further_loss, str):  # otherwise the plan already says that the amount is unknown
-        lost.insert(1, further_loss)  # below the main loss, which it quantifies
+        losses.insert(1, PlannedLoss(reason=LossReason.EARLIER_RUN, what=further_loss))  # it quantifies the first
     if checked.source.salvage_losses and outage.unused_copies:  # a salvage measures its loss within one history
-        lost.insert(0, f"any write that only {join_names(outage.unused_copies)} has")
-    return replace(plan, findings=findings, wal_hint=wals.wal_hint, lost=tuple(lost))
+        what = f"any write that only {join_names(outage.unused_copies)} has"
+        losses.insert(0, PlannedLoss(reason=LossReason.NOT_SALVAGED, what=what))
+    return replace(plan, findings=findings, wal_hint=wals.wal_hint, losses=tuple(losses))
 
 
 class AdviceMeanwhile:

@@ -45,6 +45,7 @@ from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
+from orchestrator.core.model.losses import LossReason, PlannedLoss, losses_of
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -290,7 +291,7 @@ def _plan_restore(cluster: Cluster, checked: CheckedRestore, work: _PlanInputs, 
         copied_from=checked.scan.facts if is_copy else None,
         replay=source.replay,
         findings=tuple(with_departed_workers(_findings(checked, work.findings), inventory)),
-        lost=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
+        losses=(*_lost_data(checked, work), *left_out_warnings(inventory, strategy, members)),
         cost=count_copy(work.cost, sent.contents) if is_copy else work.cost,
         applications=work.forecast.applications,
         protection=_protection(checked, work),
@@ -308,10 +309,13 @@ def _findings(checked: CheckedRestore, further: Iterable[Finding]) -> tuple[Find
     return findings
 
 
-def _lost_data(checked: CheckedRestore, work: _PlanInputs) -> tuple[str, ...]:
+def _lost_data(checked: CheckedRestore, work: _PlanInputs) -> tuple[PlannedLoss, ...]:
     source = checked.source
-    writes = source.salvage_losses or describe_data_loss(checked.scan.facts, checked.masters, source.replay, work.cost)
-    return (*writes, *describe_tenant_loss(work.sent.contents.tenants))
+    if source.salvage_losses:
+        writes = losses_of(LossReason.NOT_SALVAGED, source.salvage_losses)
+    else:
+        writes = describe_data_loss(checked.scan.facts, checked.masters, source.replay, work.cost)
+    return (*writes, *losses_of(LossReason.OTHER_CLIENTS, describe_tenant_loss(work.sent.contents.tenants)))
 
 
 def _protection(checked: CheckedRestore, work: _PlanInputs) -> Protection:

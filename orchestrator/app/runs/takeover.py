@@ -16,6 +16,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import refuse_locked
 from orchestrator.core.hosts.host_facts import STALE_HEARTBEAT_S, HostFacts
+from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
@@ -148,12 +149,10 @@ def take_over_from(
         phases = with_volumes_settled(phases, masters[0].name, predecessor.run)
     if predecessor.plan:
         phases = with_kubelet_releases(phases, releases_after(predecessor.plan, plan.inventory, stops_pods=True))
-    lost = (
-        *plan.lost,
-        f"run {predecessor.run}: it can no longer be resumed or undone; the data that it set aside is kept",
-    )
+    what = f"run {predecessor.run}: it can no longer be resumed or undone; the data that it set aside is kept"
+    losses = (*plan.losses, PlannedLoss(reason=LossReason.EARLIER_RUN, what=what))
     return replace(
-        plan, undoes=predecessor.run, phases=phases, files=scripts_used_by(phases, cluster.scripts), lost=lost
+        plan, undoes=predecessor.run, phases=phases, files=scripts_used_by(phases, cluster.scripts), losses=losses
     )
 
 

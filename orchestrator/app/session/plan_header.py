@@ -11,6 +11,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.applications import Applications, Protection
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.losses import PlannedLoss
 from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.model.placement import Placement
@@ -46,7 +47,7 @@ class OptionalPlanFields(TypedDict, total=False):
     inventory_path: str
     overrides: tuple[str, ...]
     findings: tuple[Finding, ...]
-    lost: tuple[str, ...]
+    losses: tuple[PlannedLoss, ...]
     placement: Placement | None
     parking: Parking | None
     volumes: tuple[Volume, ...]

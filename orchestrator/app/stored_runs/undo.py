@@ -49,6 +49,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodListing, host_volume_words
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.join.unlock import is_replacement, plan_unlock_replacement
@@ -351,7 +352,7 @@ async def _plan_undo(
     if kind is PlanKind.FINISH:
         salvaged = describe_salvaged(cluster.inventory.cluster, undone.run, runs)
         kept = describe_kept_runs(runs, (undone.run, *other_runs))
-        plan = replace(plan, lost=(*plan.lost, *salvaged, *kept))
+        plan = replace(plan, losses=(*plan.losses, *losses_of(LossReason.UNDO, (*salvaged, *kept))))
     overridden += tuple(overrides & {Check.HOOK_RUNNING})
     return PlannedUndo(plan, kind, loaded, facts_by_host, pods, other_runs, overridden, failed, runs, loss)
 
@@ -448,8 +449,8 @@ async def fence_and_replan(undo: PlannedUndo) -> Plan:
         raise NotConfirmedError(
             f"run {run} has changed since its plan was shown", _suggest_again(undo), is_lasting=False
         )
-    lost = undo.plan.lost if undo.kind is PlanKind.FINISH else new_plan.lost
-    return replace(new_plan, lost=lost, findings=undo.plan.findings, overrides=undo.plan.overrides)
+    losses = undo.plan.losses if undo.kind is PlanKind.FINISH else new_plan.losses
+    return replace(new_plan, losses=losses, findings=undo.plan.findings, overrides=undo.plan.overrides)
 
 
 async def _observe_hosts(loaded: LoadedRun) -> dict[str, HostFacts]:
@@ -535,7 +536,7 @@ async def _build_plan(
         phases,
         estimate_undo(kind, undone),
         undoes=plan.run,
-        lost=describe_undo_loss(kind, undone),
+        losses=describe_undo_loss(kind, undone),
         volumes=plan.volumes,
         host_volumes=host_volume_words(plan.volumes),
         parking=pods.parking if undone.may_stop_pods else None,

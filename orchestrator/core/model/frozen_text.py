@@ -21,12 +21,11 @@ NEW_MOUNT = ("is a new mount",)
 NO_FLAGS_COMPARED = ("the control plane's images, flags and files",)
 """How `PlannedSettings.uncompared` begins if no flag was compared. A plan has no other record of that."""
 
-LEFT_OUT_WARNINGS = {
-    "aided": (" is left out: never start it on its old disk. The restored cluster may have the old one's id",),
-    "manual": (
-        "redundancy: until others join, the restored cluster has ",
-        ". Together they are a quorum of the old cluster, ",
-        ". The restored cluster refuses old members, ",
-    ),
-}
-"""Parts of the warnings about excluded masters in the `Plan.lost` of earlier releases, by strategy."""
+LEFT_OUT_WARNINGS = (
+    " left out: never start ",
+    " excluded: never start ",
+    "redundancy: until others join, the restored cluster ",
+    ". Together they are a quorum of the old cluster, ",
+    ". The restored cluster refuses old members, ",
+)
+"""Parts of the warnings about excluded masters in `Plan.lost`, before format 20."""

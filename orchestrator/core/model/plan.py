@@ -11,7 +11,7 @@ from functools import cached_property
 from posixpath import dirname
 from typing import Annotated, Any, Literal, Self, override
 
-from pydantic import Field, GetCoreSchemaHandler
+from pydantic import Field, GetCoreSchemaHandler, computed_field
 from pydantic_core import CoreSchema, core_schema
 
 from orchestrator.core.inventory.inventory import Inventory
@@ -22,9 +22,11 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.copy_edits import ordered_writes
 from orchestrator.core.model.cost import Cost
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.frozen_text import LEFT_OUT_WARNINGS
 from orchestrator.core.model.hooks import PLAN_PATH_ENV, WHOLE_PLAN_FILE, Hook, LocalHook, command_line
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.leaders import Leader
+from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.model.new_master import NewMasterSettings
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.packed_plan import (
@@ -90,6 +92,8 @@ Format 20 adds the reasons of effects and losses.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9
+_MAX_OLDER_LOSSES = 10_000
+"""Migrating more would take memory that `estimate_plan_memory` does not count."""
 ALL_HOST_VOLUMES = "*"
 """As a script's value `host_volumes`, this stands for the plan's ``host_volumes``."""
 MIGRATED_FORMAT = 0
@@ -414,7 +418,7 @@ class Plan(Frozen):
         key_fingerprints: The encryption keys of each host at planning time, with which a rollback compares its keys.
         authorities: The cluster's CA bundles, by which a run recognizes a worker that it reaches later.
         findings: The results of the preflight checks.
-        lost: What the run will lose, such as data or redundancy, in sentences for the operator.
+        losses: What the run will lose, such as data or redundancy.
         cost: The changes to Kubernetes objects since the snapshot, which the restore reverts.
         applications: What the restore does to the applications.
         protection: The writes that protect databases, PVs, disks, Jobs and CronJobs.
@@ -457,7 +461,7 @@ class Plan(Frozen):
     key_fingerprints: dict[str, tuple[KeyFingerprint, ...]] = Field(default_factory=dict)
     authorities: tuple[str, ...] = ()
     findings: tuple[Finding, ...] = ()
-    lost: tuple[str, ...] = ()
+    losses: tuple[PlannedLoss, ...] = ()
     cost: Cost | None = None
     applications: Applications | None = None
     protection: Protection | None = None
@@ -468,6 +472,12 @@ class Plan(Frozen):
     estimate: Estimate
     files: dict[str, str]
     phases: tuple[Phase, ...]
+
+    @computed_field  # type: ignore[prop-decorator]
+    @property
+    def lost(self) -> tuple[str, ...]:
+        """The losses in sentences for the operator."""
+        return tuple(loss.describe() for loss in self.losses)
 
     @cached_property
     def text(self) -> bytes:
@@ -753,6 +763,7 @@ def parse_plan(text: bytes) -> Plan:
         if document["format"] == 1 and "members" not in document:  # the first release's format 1 had no `members`
             _migrate(document)
         _migrate_protection(document)
+        _migrate_losses(document)
         migrate_secret_keys(document.get("snapshot"))
         migrate_secret_keys(document.get("copied_from"))
     except (KeyError, TypeError, AttributeError) as error:
@@ -800,6 +811,19 @@ def _migrate_protection(plan: dict[str, Any]) -> None:
         plan["protection"] = {"base_sha256": plan["copied_from"]["sha256"], "writes": writes}
     elif protection and protection["writes"] and not plan.get("copied_from"):  # format 5 described only the copy
         plan["copied_from"] = snapshot | {"sha256": protection["base_sha256"], "revision": snapshot["revision"] - 1}
+
+
+def _migrate_losses(plan: dict[str, Any]) -> None:
+    """Convert the sentences of a plan before format 20 in place. `resume --without` replaces the exclusions."""
+    if "losses" in plan:
+        return
+    sentences = plan.get("lost", [])
+    if len(sentences) > _MAX_OLDER_LOSSES:
+        raise FormatError(f"damaged: it has more than {_MAX_OLDER_LOSSES:,} losses")
+    plan["losses"] = []
+    for sentence in sentences:
+        is_exclusion = any(part in sentence for part in LEFT_OUT_WARNINGS)
+        plan["losses"].append({"reason": LossReason.EXCLUDED_MASTERS if is_exclusion else None, "what": sentence})
 
 
 def _migrate(plan: dict[str, Any]) -> None:

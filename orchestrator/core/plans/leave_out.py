@@ -14,8 +14,8 @@ from collections.abc import Collection, Sequence
 from copy import replace
 
 from orchestrator.core.inventory.inventory import Inventory
-from orchestrator.core.model.frozen_text import LEFT_OUT_WARNINGS
 from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.losses import LossReason
 from orchestrator.core.model.plan import PLAN_FORMAT, Evaluator, Pause, Phase, Plan, PlanKind, Probe, Push, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, PhaseName, StepName
 from orchestrator.core.plans.summary import left_out_warnings
@@ -37,16 +37,10 @@ def leave_out(plan: Plan, names: Collection[str]) -> Plan:
     phases = tuple(_reduce_phase(phase, gone, masters) for phase in plan.phases)
     facts = tuple(fact for fact in plan.facts if fact.host not in gone)
     new_warnings = left_out_warnings(inventory, plan.strategy, plan.members)
-    lost = (*(text for text in plan.lost if not is_left_out_warning(text, plan)), *new_warnings)
+    other_losses = [loss for loss in plan.losses if loss.reason is not LossReason.EXCLUDED_MASTERS]
     phases = drop_waits_without_quorum(plan.kind, inventory, phases)
-    reduced = replace(plan, inventory=inventory, phases=phases, facts=facts, lost=lost)
+    reduced = replace(plan, inventory=inventory, phases=phases, facts=facts, losses=(*other_losses, *new_warnings))
     return replace(reduced, format=PLAN_FORMAT) if plan.can_run else reduced
-
-
-def is_left_out_warning(text: str, plan: Plan) -> bool:
-    if text in left_out_warnings(plan.inventory, plan.strategy, plan.members):
-        return True
-    return any(part in text for part in LEFT_OUT_WARNINGS[plan.strategy])
 
 
 def refuse_minority(plan: Plan, fallback: NextStep) -> None:

@@ -14,6 +14,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.cost import Cost
+from orchestrator.core.model.losses import LossReason, PlannedLoss, losses_of
 from orchestrator.core.model.plan import Estimate, MasterFacts, StrategyName
 from orchestrator.core.model.replay import ReplayFacts, describe_left_out
 from orchestrator.core.plans.outage_time import estimate_outage_s
@@ -86,21 +87,22 @@ def restored_members(
     return listed | restored if strategy == "aided" else restored
 
 
-def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[str, ...]:
+def left_out_warnings(inventory: Inventory, strategy: StrategyName, members: Sized = ()) -> tuple[PlannedLoss, ...]:
     """Return the warnings that masters which are excluded from the restore must never boot from their old disks.
 
-    ``members`` are the members of the restored cluster. ``leave_out`` replaces these warnings in stored plans, so a
-    released wording that changes belongs in `frozen_text.LEFT_OUT_WARNINGS`.
+    ``members`` are the members of the restored cluster.
     """
     gone = [host.name for host in inventory.left_out]
     remaining = len(inventory.masters)
     if gone and strategy == "manual":
-        return (_redundancy_warning(remaining, len(members)), _old_members_warning(gone, remaining))
-    return tuple(
-        f"{name} is excluded: never start it on its old disk. The restored cluster may have the old one's "
-        "id, and an old member that joins it would corrupt the others"
-        for name in gone
-    )
+        warnings = [_redundancy_warning(remaining, len(members)), _old_members_warning(gone, remaining)]
+    else:
+        warnings = [
+            f"{name} is excluded: never start it on its old disk. The restored cluster may have the old one's "
+            "id, and an old member that joins it would corrupt the others"
+            for name in gone
+        ]
+    return losses_of(LossReason.EXCLUDED_MASTERS, warnings)
 
 
 def _redundancy_warning(remaining: int, listed_members: int) -> str:
@@ -135,36 +137,43 @@ def describe_data_loss(
     facts_by_host: Mapping[str, HostFacts],
     replay: ReplayFacts | None = None,
     cost: Cost | None = None,
-) -> tuple[str, ...]:
+) -> tuple[PlannedLoss, ...]:
     """Describe what the cluster loses: everything that was written after the snapshot, or after the replayed point."""
     newest = max((facts.member.revision for facts in facts_by_host.values()), default=0)
     is_continued = replay is not None and replay.ends_in_live_wal
     doubt = None if is_continued else doubt_about_history(snapshot, facts_by_host.values(), cost)
+    left_out = losses_of(LossReason.NOT_REPLAYED, describe_left_out(replay) if replay else ())
     if doubt:
         text = f"every write that the snapshot lacks; {doubt}, so the amount is unknown"
+        loss = PlannedLoss(reason=LossReason.UNCOUNTED_WRITES, what=text)
         if replay and (replay.end_note or replay.revision < replay.end_revision):
-            return (text, *describe_left_out(replay))
-        return (text,)
+            return (loss, *left_out)
+        return (loss,)
     if replay and newest <= replay.end_revision:  # no member knows more than the WAL
         if replay.end_note:
-            text = f"everything written after revision {replay.revision}; the full amount is unknown"
-            return (text, *describe_left_out(replay))
-        return tuple(describe_left_out(replay))
+            return (_uncounted_writes(replay.revision, "the full amount is unknown"), *left_out)
+        return left_out
+    later_writes = _later_writes(snapshot, facts_by_host, newest)
     if replay and replay.end_note:
-        return (_describe_later_writes(snapshot, facts_by_host, newest), replay.end_note)
-    return (_describe_later_writes(snapshot, facts_by_host, newest),)
+        return (later_writes, PlannedLoss(reason=LossReason.NOT_REPLAYED, what=replay.end_note))
+    return (later_writes,)
 
 
-def _describe_later_writes(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts], newest: int) -> str:
+def _later_writes(snapshot: SnapshotFacts, facts_by_host: Mapping[str, HostFacts], newest: int) -> PlannedLoss:
     if not newest:
         is_live = any(facts.member.live for facts in facts_by_host.values())
-        reason = "no member reports its revision" if is_live else "no member responds"
-        return f"everything written after revision {snapshot.revision}; {reason}, so the amount is unknown"
+        cause = "no member reports its revision" if is_live else "no member responds"
+        return _uncounted_writes(snapshot.revision, f"{cause}, so the amount is unknown")
     newer = max(0, newest - snapshot.revision)
     if newer >= AUTO_REVISIONS // 2:  # no cluster writes so much between a backup and its restore
-        text = f"everything written after revision {snapshot.revision}; the live cluster is at {newest}"
-        return f"{text}: a restore has raised the revision since, so the amount is unknown"
-    return f"everything written after revision {snapshot.revision}: {pluralize(newer, 'revision')}"
+        cause = f"the live cluster is at {newest}: a restore has raised the revision since"
+        return _uncounted_writes(snapshot.revision, f"{cause}, so the amount is unknown")
+    amount = pluralize(newer, "revision")
+    return PlannedLoss(reason=LossReason.COUNTED_WRITES, what=amount, after_revision=snapshot.revision)
+
+
+def _uncounted_writes(revision: int, remark: str) -> PlannedLoss:
+    return PlannedLoss(reason=LossReason.UNCOUNTED_WRITES, what=remark, after_revision=revision)
 
 
 _RESTART_ADVICE = {

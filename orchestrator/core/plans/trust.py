@@ -56,7 +56,7 @@ def _comparable(plan: Plan) -> Plan:
     for phase in plan.phases:
         may_be_reduced = plan.inventory.left_out and phase.barrier is None
         phases.append(replace(phase, note="") if may_be_reduced else phase)
-    return replace(plan, lost=(), format=0, phases=tuple(phases))
+    return replace(plan, losses=(), format=0, phases=tuple(phases))
 
 
 def _describe_variants(plans_by_host: Mapping[str, Plan | None]) -> list[str]:

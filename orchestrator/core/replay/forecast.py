@@ -58,7 +58,7 @@ def forecast_end(snapshot: SnapshotFacts, sources: Sequence[WalSource], live_rev
 
 def describe_saving(amount: str, source: WalSource, *, is_certain: bool = True) -> str:
     verb = "would" if is_certain else "may"
-    return f"`--at end` {verb} save {amount}, until {format_utc(source.written_s)}, from the WAL in {source}"
+    return f"`--at end` {verb} save {amount}, until {format_utc(source.written_s)}"
 
 
 def _candidates(snapshot: SnapshotFacts, sources: Sequence[WalSource]) -> list[WalSource]:

@@ -14,6 +14,7 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.inventory.declared import HookPlace, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Exec
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Evaluator, Phase, Plan, Probe, Query, Step
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.master import build_masters
@@ -303,7 +304,11 @@ def test_untrusted_text_is_not_rendered_as_markup() -> None:
             )
             for phase in plan.phases
         )
-        page = render_runbook(plan.model_copy(update={"lost": (text,), "snapshot_path": text, "phases": phases}))
+        page = render_runbook(
+            plan.model_copy(
+                update={"losses": losses_of(LossReason.UNDO, [text]), "snapshot_path": text, "phases": phases}
+            )
+        )
         tokens = MarkdownIt().enable("strikethrough").parse(page)
         return [(token.type, token.content) for parent in tokens for token in parent.children or [parent]]
 

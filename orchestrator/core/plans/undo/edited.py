@@ -5,6 +5,7 @@ from copy import replace
 
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.model.losses import LossReason, losses_of
 from orchestrator.core.model.plan import Phase, Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pods import releases_after, with_kubelet_releases
@@ -43,6 +44,7 @@ def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[st
     lost = [loss.writes]
     if not copy.bump:
         lost.append(loss.lower_revision)
+    exclusions = left_out_warnings(copy.inventory, copy.strategy, copy.members)
     accepted = [finding for finding in copy.findings if finding.name == Check.LEADER_CHANGED]
     v2_store = [finding for finding in copy.findings if finding.name == Check.V2_STORE]
     findings = (*map(_for_copy, plain.findings), *accepted, *v2_store)
@@ -63,7 +65,7 @@ def as_rollback(copy: Plan, plain: Plan, loss: RollbackLoss, scripts: Mapping[st
         settings=plain.settings,
         rebuild=plain.rebuild,
         applications=replace(copy.applications, ready_before=copy.applications.ready),
-        lost=(*lost, NOT_UNDONE, *left_out_warnings(copy.inventory, copy.strategy, copy.members)),
+        losses=(*losses_of(LossReason.UNDO, (*lost, NOT_UNDONE)), *exclusions),
     )
 
 

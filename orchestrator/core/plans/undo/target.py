@@ -16,6 +16,7 @@ from orchestrator.core.hosts.pods import PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
+from orchestrator.core.model.losses import LossReason, PlannedLoss, losses_of
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.plan import Estimate, Order, Phase, Plan, PlanKind, Probe
 from orchestrator.core.model.step_name import PhaseName, StepName, step_name
@@ -306,7 +307,15 @@ def describe_rollback_loss(target: UndoTarget) -> RollbackLoss | None:
     return RollbackLoss(writes, _describe_effect_on_pods(target, newest or restored.revision))
 
 
-def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
+def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[PlannedLoss, ...]:
+    losses = losses_of(LossReason.UNDO, _describe_own_loss(kind, target))
+    if kind is PlanKind.ROLLBACK and losses:
+        # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
+        return (*losses, *left_out_warnings(target.inventory, "aided"))
+    return losses
+
+
+def _describe_own_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
     run = target.plan.run
     if kind is PlanKind.FINISH and target.plan.kind is PlanKind.JOIN:
         return ("the data of the failed member; the member that replaced it will be verified first",)
@@ -336,8 +345,7 @@ def describe_undo_loss(kind: PlanKind, target: UndoTarget) -> tuple[str, ...]:
             f"{agree(len(target.masters_without_data), 'will get', 'will each get')} an empty "
             "volume: it will start once the others have a quorum, but rejoins only with `orchestrator join`"
         )
-    # The old cluster would accept its old members again. The aided strategy has the same risk, so use its warnings.
-    return (*texts, *left_out_warnings(target.inventory, "aided"))
+    return tuple(texts)
 
 
 def _describe_abort_loss(target: UndoTarget) -> Iterator[str]:

@@ -3,13 +3,13 @@
 The input is the restore's cost, which lists the Kubernetes objects that have changed since the snapshot.
 """
 
-import re
-from collections.abc import Sequence
+from copy import replace
 from dataclasses import dataclass
 
 from orchestrator.core.model.cost import ATTACHMENTS, VOLUMES, ChangeKind, Cost, ResourceCost
+from orchestrator.core.model.losses import LossReason
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import agree, pluralize, printable
+from orchestrator.core.text import MAX_LISTED, agree, join_names, pluralize, printable
 from orchestrator.kubernetes.outlines import MACHINES, NODE_CLAIMS
 from orchestrator.kubernetes.registry import OTHER_KEYS, singular_resource
 
@@ -33,9 +33,6 @@ _CHANGE_LABELS = {
 }
 _CHANGE_VERBS = {ChangeKind.CREATED: "deletes", ChangeKind.CHANGED: "reverts", ChangeKind.DELETED: "recreates"}
 _MAX_NAMED = 2
-# A plan stores its losses as sentences. Any other than these two parts of the usual one is shown as it is.
-_AFTER_REVISION = re.compile(r"^everything written after revision \d+")
-_REVISION_COUNT = re.compile(r": [\d,]+ revisions?$")
 MAX_RETURNING = 2
 """The maximum number of resources whose deleted objects the summary lists. The restore recreates these objects."""
 
@@ -101,8 +98,7 @@ def _rank(resource: str) -> int:
 
 def _describe_changes(row: ResourceCost, change: ChangeKind) -> str:
     changes = row.changes(change)
-    more = changes.total - len(changes.names)
-    names = ", ".join(changes.names) + (f" and {more:,} more" if more else "")
+    names = join_names(changes.names, MAX_LISTED, total=changes.total)
     resource = agree(changes.total, singular_resource(row.resource), row.resource)
     return printable(f"{changes.total:,} {resource} {_CHANGE_LABELS[change]}: {names}")
 
@@ -138,18 +134,17 @@ def describe_losses(plan: Plan) -> tuple[str, ...]:
     return (*plan.lost, format_loss_counts(plan.cost), *worst)
 
 
-def describe_briefly(plan: Plan, losses: Sequence[str], since: str | None) -> list[str]:
-    """Shorten the plan's ``losses`` for its summary. The time ``since`` replaces the snapshot's revision."""
-    texts = list(losses)
-    if texts and since:
-        texts[0] = _AFTER_REVISION.sub(f"everything since {since}", texts[0])
+def describe_briefly(plan: Plan, since: str | None) -> list[str]:
+    """Return the losses for a plan's summary. The time ``since`` replaces a revision, and objects replace revisions."""
+    losses = [loss for loss in plan.losses if loss.reason is not LossReason.EXCLUDED_MASTERS]
+    texts = [loss.describe(since) for loss in losses]
     if plan.cost is None or not _has_counts(plan):
         return texts
     summary = summarize_losses(plan.cost)
     is_counted = plan.cost.compared_with and plan.cost.one_history
-    if is_counted and texts and _REVISION_COUNT.search(texts[0]):
+    if is_counted and losses and losses[0].reason is LossReason.COUNTED_WRITES:
         counts = f"{pluralize(summary.created, 'object')} deleted, {summary.changed:,} reverted"
-        texts[0] = _REVISION_COUNT.sub(f": {counts}, {summary.deleted:,} recreated", texts[0])
+        texts[0] = replace(losses[0], what=f"{counts}, {summary.deleted:,} recreated").describe(since)
     else:
         texts.append(format_loss_counts(plan.cost))
     if summary.worst:

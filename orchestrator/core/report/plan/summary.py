@@ -10,10 +10,10 @@ from orchestrator.core.model.applications import holds_back_jobs
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Severity
 from orchestrator.core.model.hooks import Hook, LocalHook
+from orchestrator.core.model.losses import LossReason
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.replay import ReplayFacts, describe_revision
 from orchestrator.core.model.step_name import PhaseName, StepName
-from orchestrator.core.plans.leave_out import is_left_out_warning
 from orchestrator.core.plans.pods import writers_warning
 from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.report.findings import CLUSTER_LABEL, format_remedy, group_findings
@@ -175,7 +175,7 @@ def summary_lines(plan: Plan, *, shows_all: bool = False, now_utc: str | None = 
         *_worker_lines(plan),
         *_undo_lines(plan),
         *notes,
-        *_alternative_lines(plan, shows_all=shows_all),
+        *_alternative_lines(plan),
     )
     return tuple((label, printable(text)) for label, text in lines)
 
@@ -262,12 +262,11 @@ def _rebuild_lines(plan: Plan) -> Lines:
 
 
 def _loss_lines(plan: Plan, now_utc: str | None) -> Lines:
-    losses = [text for text in plan.lost if not is_left_out_warning(text, plan)]
     since = snapshot_time_utc(plan)
     if since and now_utc:
         today, _, _ = now_utc.partition("T")
         since = since.removeprefix(f"{today}T")
-    return labelled("lost", describe_briefly(plan, losses, since))
+    return labelled("lost", describe_briefly(plan, since))
 
 
 def _volume_lines(plan: Plan) -> Lines:
@@ -307,13 +306,11 @@ def _writer_lines(plan: Plan) -> Lines:
 
 def _excluded_lines(plan: Plan) -> Lines:
     inventory = plan.inventory
-    texts = [text for text in plan.lost if is_left_out_warning(text, plan)]
+    texts = [loss.describe() for loss in plan.losses if loss.reason is LossReason.EXCLUDED_MASTERS]
     if not has_usual_phases(plan):
         return labelled("excluded", texts)
-    words = {word.strip(",.:;") for text in texts for word in text.split()}  # master-10 does not name master-1
-    unnamed = [host.name for host in inventory.left_out if host.name not in words]
-    if unnamed:
-        texts.append(f"{', '.join(unnamed)} will not be touched")
+    if inventory.left_out and not texts:  # such a warning names every excluded master
+        texts.append(f"{join_names([host.name for host in inventory.left_out])} will not be touched")
     if workers := [host.name for host in (*inventory.skipped, *inventory.passed_over)]:
         texts.append(f"{join_names(workers)} will not be restarted")
     return labelled("excluded", texts)
@@ -388,8 +385,5 @@ def _undo_lines(plan: Plan) -> Lines:
     return labelled("undo", texts)
 
 
-def _alternative_lines(plan: Plan, *, shows_all: bool) -> Lines:
-    if not plan.wal_hint:
-        return ()
-    without_path, _, _ = plan.wal_hint.partition(", from the WAL in ")
-    return (("instead", plan.wal_hint if shows_all else without_path),)
+def _alternative_lines(plan: Plan) -> Lines:
+    return (("instead", plan.wal_hint),) if plan.wal_hint else ()

@@ -82,8 +82,8 @@ async def test_lagging_member_is_not_compared_with_the_replay():
 
 def test_replay_of_another_history_does_not_hide_the_live_writes():
     replay = replay_facts(revision=10**6, end_revision=10**6)
-    (text,) = describe_data_loss(snapshot_facts(), masters(quorum=True), replay, Cost(one_history=False))
-    assert "a different history" in text
+    (loss,) = describe_data_loss(snapshot_facts(), masters(quorum=True), replay, Cost(one_history=False))
+    assert "a different history" in loss.describe()
 
 
 def test_runbook_names_the_way_to_save_the_writes():
@@ -113,7 +113,7 @@ def test_runbook_names_the_way_to_save_the_writes():
 def test_loss_after_a_replay_is_stated_once(changes, is_live, lost):
     replay = replay_facts(**changes)
     described = describe_data_loss(snapshot_facts(), masters(quorum=is_live), replay)
-    plan = DOWN.model_copy(update={"replay": replay, "lost": described, "wal_hint": "", "cost": Cost(reason="down")})
+    plan = DOWN.model_copy(update={"replay": replay, "losses": described, "wal_hint": "", "cost": Cost(reason="down")})
     lines = (*subject_lines(plan), *summary_lines(plan))
     labels = [label for label, _ in lines]
     assert [text for _, text in lines[labels.index("lost") : labels.index("outage")]] == lost

@@ -22,12 +22,12 @@ async def advise(monkeypatch, *, is_rebuild):
     monkeypatch.setattr(advice, "needs_diagnosis", lambda _: True)
     checked = Mock(preflight=Mock(findings=()), source=Mock(salvaged_from=""), scan=Mock(facts=snapshot_facts()))
     checked.prepared.needs_diagnosis = not is_rebuild
-    plan = SimpleNamespace(findings=(), lost=("nothing that is in the WALs",))
+    plan = SimpleNamespace(findings=(), losses=())
     return await advice.with_advice(plan, checked, Mock())
 
 
 async def test_salvage_of_a_restored_member_loses_the_writes_of_the_original(monkeypatch):
-    assert (await advise(monkeypatch, is_rebuild=False)).lost[0] == "any write that only master-1:/old has"
+    assert (await advise(monkeypatch, is_rebuild=False)).losses[0].what == "any write that only master-1:/old has"
 
 
 async def test_rebuild_warns_of_data_that_was_saved_elsewhere(monkeypatch):

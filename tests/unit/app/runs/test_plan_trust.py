@@ -30,7 +30,7 @@ def test_plan_in_local_journal_is_trusted() -> None:
     assert not load_recorded_run(run_plan=run_plan, changed=EMPTY).is_ours
     record_in_journal(run_plan)
     assert load_recorded_run(run_plan=run_plan, changed=EMPTY).is_ours
-    assert not load_recorded_run(run_plan=run_plan.model_copy(update={"lost": ()}), changed=EMPTY).is_ours
+    assert not load_recorded_run(run_plan=run_plan.model_copy(update={"losses": ()}), changed=EMPTY).is_ours
 
 
 def test_foreign_script_is_refused_unless_plan_is_in_journal() -> None:

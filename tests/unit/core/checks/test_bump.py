@@ -168,10 +168,10 @@ def test_saved_bump_is_stale_once_a_tool_or_the_cluster_changes() -> None:
 
 
 def test_data_loss_is_unknown_across_a_bump() -> None:
-    (text,) = describe_data_loss(SNAPSHOT, at_revision(masters(), REVISION + 53))
-    assert ": 53 revisions" in text
-    (text,) = describe_data_loss(SNAPSHOT, at_revision(masters(), REVISION + AUTO_REVISIONS + 53))
-    assert "amount is unknown" in text
+    (loss,) = describe_data_loss(SNAPSHOT, at_revision(masters(), REVISION + 53))
+    assert ": 53 revisions" in loss.describe()
+    (loss,) = describe_data_loss(SNAPSHOT, at_revision(masters(), REVISION + AUTO_REVISIONS + 53))
+    assert "amount is unknown" in loss.describe()
 
 
 # --- Stale watches without a bump -----------------------------------------------------------------------

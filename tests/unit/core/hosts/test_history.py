@@ -22,8 +22,8 @@ SNAPSHOT = snapshot_facts().model_copy(update={"newest_renewal_utc": "1970-01-01
 def test_revisions_are_not_subtracted_across_a_restore(placed_s, one_history, expected):
     hosts = zip(masters(quorum=True).values(), placed_s, strict=True)
     facts_by_host = {facts.host: altered(facts, data_placed_s=at_s) for facts, at_s in hosts}
-    (text,) = describe_data_loss(SNAPSHOT, facts_by_host, cost=Cost(one_history=one_history))
-    assert text.endswith(expected)
+    (loss,) = describe_data_loss(SNAPSHOT, facts_by_host, cost=Cost(one_history=one_history))
+    assert loss.describe().endswith(expected)
 
 
 @pytest.mark.parametrize(

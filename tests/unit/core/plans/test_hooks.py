@@ -112,7 +112,7 @@ def test_hook_requires_all_masters_held(location: HookPlace) -> None:
 @pytest.mark.parametrize("location", HookPlace)
 def test_plan_with_hook_round_trips_through_json(location: HookPlace) -> None:
     restore = plan_with_hook(location)
-    loaded = Plan.model_validate_json(canonical_json(restore))
+    loaded = Plan.model_validate_json(canonical_json(restore), extra="ignore")
     assert loaded == restore
     assert isinstance(loaded.inventory.policies.volumes, VolumesHook)
 

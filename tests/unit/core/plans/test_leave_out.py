@@ -1,5 +1,7 @@
 """Continuing without a permanently lost master: checks, plans and reports."""
 
+import json
+
 import pytest
 
 from harness.next_steps import render_after
@@ -10,7 +12,7 @@ from orchestrator.core.hosts.etcd_tools import RestoreTool, ToolLocation
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.declared import Volumes
 from orchestrator.core.inventory.inventory import Inventory, Role
-from orchestrator.core.model.plan import Pause, Plan
+from orchestrator.core.model.plan import Pause, Plan, parse_plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.leave_out import leave_out, refuse_minority
@@ -166,7 +168,9 @@ def test_leaving_out_during_run_equals_planning_without_master() -> None:
 
 def test_warning_of_earlier_release_is_replaced() -> None:
     released = "redundancy: until others join, the restored cluster has 4 members; it survives the loss of 1 member"
-    stored = leave_out(plan(), ["master-3"]).model_copy(update={"strategy": "manual", "lost": ("data", released)})
+    document = json.loads(leave_out(plan(), ["master-3"]).text) | {"format": 19, "lost": ["data", released]}
+    del document["losses"]
+    stored = parse_plan(json.dumps(document).encode())
     lost = leave_out(stored, ["master-2"]).lost
     assert "data" in lost
     assert released not in lost

@@ -73,7 +73,7 @@ def test_plan_matches_golden_file() -> None:
 
 def test_plan_round_trips_through_json() -> None:
     restore = plan()
-    loaded = Plan.model_validate_json(canonical_json(restore))
+    loaded = Plan.model_validate_json(canonical_json(restore), extra="ignore")
     assert loaded == restore
     assert loaded.sha256 == restore.sha256
 
@@ -340,12 +340,11 @@ def test_separate_wal_moves_within_its_directory() -> None:
 
 def test_data_loss_description() -> None:
     snapshot = snapshot_facts()
-    assert "no member responds" in describe_data_loss(snapshot, masters())[0]
-    assert describe_data_loss(snapshot, masters(quorum=True)) == (
-        f"everything written after revision {REVISION}: 2,809 revisions",
-    )
+    assert "no member responds" in describe_data_loss(snapshot, masters())[0].describe()
+    (loss,) = describe_data_loss(snapshot, masters(quorum=True))
+    assert loss.describe() == f"everything written after revision {REVISION}: 2,809 revisions"
     newer = snapshot.model_copy(update={"revision": 60_000})
-    assert ": 0 revisions" in describe_data_loss(newer, masters(quorum=True))[0]
+    assert ": 0 revisions" in describe_data_loss(newer, masters(quorum=True))[0].describe()
 
 
 def test_size_and_duration_estimates() -> None:

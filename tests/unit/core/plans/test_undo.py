@@ -185,8 +185,8 @@ def test_rollback_restarts_all_containers_because_it_cannot_bump(policy: Restart
     assert isinstance(probe.looks[0].call, Script)
     assert probe.looks[0].call.values["how"] == how
     assert any(
-        "before the restore: this run will restart every container" in text
-        for text in describe_undo_loss(PlanKind.ROLLBACK, target)
+        "before the restore: this run will restart every container" in loss.what
+        for loss in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 
 
@@ -202,8 +202,8 @@ def test_master_without_old_data_waits_for_quorum_of_others() -> None:
     assert {step.host for step in api.steps if step.name != "api.leases"} == {"master-2"}
     assert {query.host for query in api.barrier.looks} == {"master-1", "master-3"}
     assert any(
-        "master-2" in text and "rejoins only with `orchestrator join`" in text
-        for text in describe_undo_loss(PlanKind.ROLLBACK, target)
+        "master-2" in loss.what and "rejoins only with `orchestrator join`" in loss.what
+        for loss in describe_undo_loss(PlanKind.ROLLBACK, target)
     )
 
 
@@ -484,7 +484,7 @@ def without(target: UndoTarget, *hosts: str, **changes: object) -> UndoTarget:
 def test_rollback_needs_quorum_of_old_data_among_remaining_masters() -> None:
     target = without(undo_target(*STARTED), "master-2", members_on_disk=())
     assert "master-2" not in {step.host for phase in rollback.plan_rollback(target) for step in phase.steps}
-    assert describe_undo_loss(PlanKind.ROLLBACK, target)[-1].startswith(
+    assert describe_undo_loss(PlanKind.ROLLBACK, target)[-1].what.startswith(
         "master-2 is excluded: never start it on its old disk"
     )
     with pytest.raises(RefusedError, match="master-1, master-2 had no data before the restore: the other masters"):
@@ -692,7 +692,7 @@ def test_abort_without_a_quorum_says_that_stopped_pods_stay_down() -> None:
     estimate = target.plan.estimate.model_copy(update={"pods_s": 30})
     target = replace(target, plan=target.plan.model_copy(update={"estimate": estimate}))
     (loss,) = describe_undo_loss(PlanKind.ABORT, target)
-    assert "kubelet cannot start them" in loss
+    assert "kubelet cannot start them" in loss.what
 
 
 @pytest.mark.parametrize("quorum", [False, True])

@@ -48,9 +48,7 @@ def test_listing_skips_incomplete_directories():
 
 
 def test_hint_counts_revisions_if_a_member_runs_and_otherwise_entries():
-    assert hint(IN_USE, live_revision=9) == (
-        "`--at end` would save up to 7 revisions, until 2030-01-31T14:00:00Z, from the WAL in m1:/wal"
-    )
+    assert hint(IN_USE, live_revision=9) == ("`--at end` would save up to 7 revisions, until 2030-01-31T14:00:00Z")
     assert "may save the writes in up to 20 log records" in hint(LIVE)
     assert hint(PURGED, ARCHIVE) == UNCERTAIN_HINT
     assert hint(LIVE, live_revision=2) == ""

@@ -9,6 +9,7 @@ from orchestrator.core.model.applications import Protection
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import Changes, Cost, ResourceCost
 from orchestrator.core.model.finding import warn
+from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.etcd.details import Bump
@@ -22,7 +23,8 @@ _VOLUME = Volume(name="pv-1", driver="ebs.csi.aws.com", handle="vol-0a", storage
 _COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
 _FAILED = {"conditions": [{"type": "Failed", "status": "True"}]}
 _LAST_RUN_MINUTE = 31559160
-_HINT = "`--at end` would save 2,809 revisions, until 2026-11-22T03:09:58Z, from the WAL in master-1:/var/lib/etcd/wal"
+_LATER_WRITES = PlannedLoss(reason=LossReason.COUNTED_WRITES, what="2,809 revisions", after_revision=builders.REVISION)
+_HINT = "`--at end` would save 2,809 revisions, until 2026-11-22T03:09:58Z"
 
 
 class Teams:
@@ -90,7 +92,7 @@ def ordinary_plan(workloads, *, has_quorum):
         findings.append(warn(Check.DIAGNOSIS, "", "etcd has no quorum, and too few members can start again.", ""))
     changes = {
         "findings": tuple(findings),
-        "lost": (f"everything written after revision {builders.REVISION}: 2,809 revisions",),
+        "losses": (_LATER_WRITES,),
         "cost": _cost(workloads),
         "wal_hint": _HINT,
         "applications": forecast.applications,

@@ -105,7 +105,7 @@ def test_namespaces_are_in_json_but_not_in_saved_plan() -> None:
     ]
     assert document["cost"]["resources"][0]["created"]["names"] == ["shop/cart", "shop/prices", "shop/rates"]
     assert document["cost"]["lost_s"] == 3726
-    assert Plan.model_validate_json(canonical_json(restore)) == restore
+    assert Plan.model_validate_json(canonical_json(restore), extra="ignore") == restore
     assert 'namespace":"shop' not in canonical_json(restore)
 
 

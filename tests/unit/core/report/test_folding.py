@@ -7,8 +7,11 @@ from copy import replace
 import pytest
 
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, EffectReason
+from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.report.plan.effects import application_lines
+from orchestrator.core.report.plan.summary import summary_lines
 from tests.support import builders
+from tests.unit.core.report.busy_cluster import ordinary_plan
 
 PASSING = (
     EffectReason.SERVICE_DOWN,
@@ -85,3 +88,17 @@ def test_a_reason_of_another_release_is_described():
     passing = [Effect.of(EffectReason.RECREATED, f"Deployment shop/web{number}", "returns") for number in range(5)]
 
     assert "Job shop/pay: hums" in summary([*passing, effect])
+
+
+@pytest.mark.parametrize("what", ["2,809 revisions", "so many changes", "master-1 is excluded: never start it"])
+def test_the_reason_of_a_loss_decides_its_line(what):
+    plan = ordinary_plan(30, has_quorum=True)
+
+    def lines(reason, after_revision=None):
+        loss = PlannedLoss(reason=reason, what=what, after_revision=after_revision)
+        return dict(summary_lines(replace(plan, losses=(loss,))))
+
+    assert lines(LossReason.COUNTED_WRITES, 7)["lost"].endswith("01Z: 6 objects deleted, 3 reverted, 0 recreated")
+    assert lines(LossReason.UNCOUNTED_WRITES, 7)["lost"] == f"everything since 2026-11-22T01:08:01Z; {what}"
+    assert lines(LossReason.EXCLUDED_MASTERS)["excluded"] == what
+    assert lines(None)["lost"] == what

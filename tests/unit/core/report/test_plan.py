@@ -91,7 +91,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
             "kind": PlanKind.WORKERS,
             "inventory": cluster,
             "snapshot": None,
-            "lost": (),
+            "losses": (),
             "phases": (phase,),
             "estimate": estimate,
         }

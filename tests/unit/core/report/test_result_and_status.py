@@ -97,7 +97,7 @@ def test_result_json() -> None:
 def test_plan_json_contains_plan() -> None:
     plan = builders.plan()
     document = json.loads(PlanPreview(plan).document().model_dump_json())
-    assert Plan.model_validate(document["plan"]) == plan
+    assert Plan.model_validate(document["plan"], extra="ignore") == plan
     assert document["sha256"] == plan.sha256
     assert (document["members"], document["workers_to_restart"]) == (3, 2)
     assert document["point_of_no_return"] == "start"
