@@ -1,8 +1,8 @@
 """Decide which of Terraform's lists of hosts are the masters and the workers.
 
 A name is *exact* if it is only a role, such as `master_ips` or `k8s_workers`. Any other name with a role in it may be
-that of something else, as `etcd_backup_host` is. If an output has an exact name, only such outputs count. A role takes
-its sole candidate. In any doubt, the operator chooses.
+that of something else, as `etcd_backup_host` is. If an output has an exact name, only such outputs count, unless
+another has more masters. A role takes its sole candidate. In any doubt, the operator chooses.
 """
 
 import re
@@ -69,7 +69,7 @@ def assign_output_roles(lists: HostLists, choice: GroupChoice) -> RoleGroups:
     if unknown := sorted({*choice.masters, *choice.workers}.difference(lists)):
         raise _ask(f"no addresses are in an output {', '.join(unknown)}", lists, GroupChoice())
     masters = choice.masters or _sole_candidate(lists, _master_candidates(_counting(lists)))
-    if not masters:
+    if not masters or (not choice.masters and _larger_than(lists, masters)):
         raise _ask("cannot tell which output has the masters' SSH addresses", lists, choice)
 
     others = _without_hosts_of(lists, masters)
@@ -131,6 +131,14 @@ def _master_candidates(lists: HostLists) -> list[str]:
     return _candidates(lists, *_MASTER_ROLES)
 
 
+def _larger_than(lists: HostLists, masters: Sequence[str]) -> list[str]:
+    """Return the ignored lists with more masters. `master_ip` may be only the first one, or their load balancer."""
+    count = len(hosts_in(lists, masters))
+    counting = _counting(lists)
+    ignored = [name for name in _candidates(lists, *_MASTER_ROLES) if name not in counting]
+    return [name for name in ignored if len(hosts_in(lists, [name])) > count]
+
+
 def _sole_candidate(lists: HostLists, names: Sequence[str]) -> Sequence[str]:
     """Return the names if they all have the same addresses. An exact `master_ip` may repeat one of `master_ips`."""
     addresses = {host.address for host in hosts_in(lists, names)}
@@ -175,7 +183,13 @@ def _ask(problem: str, lists: HostLists, known: GroupChoice) -> UnknownMastersEr
 def _master_offers(lists: HostLists) -> list[tuple[str, ...]]:
     without_role = [name for name in lists if _role(name) is None]
     general = list(filter(_may_have_all_hosts, lists))  # `nodes` may mean all hosts, but `workers` does not
-    return _series(_master_candidates(lists) or without_role or general)
+    names = _master_candidates(lists) or without_role or general
+    names += [name for name in _larger_than(lists, names) if name not in names]
+    offers = _series(names)
+    count = len(hosts_in(lists, names))
+    if offers and all(len(hosts_in(lists, offer)) < count for offer in offers):
+        offers.insert(2, tuple(names))  # not last, because only the first few are shown
+    return offers
 
 
 def _worker_offers(lists: HostLists, masters: Sequence[str]) -> list[tuple[str, ...]]:

@@ -122,18 +122,18 @@ def on_two_networks(hosts):
 @pytest.mark.parametrize(
     ("values", "offers"),
     [
-        ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 2),
+        ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 3),
         ({"masters": MASTERS, "workers": on_two_networks(WORKERS)}, 2),
-        ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 2),
+        ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 3),
         ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 6),
         ({"servers": list(MASTERS.values()), "agents": WORKERS}, 1),
-        ({"servers": ["ops@10.0.0.11", "ops@10.0.0.12"], "nfs_ip": "10.9.9.9", "workers": WORKERS}, 2),
-        ({"shop_master_ips": MASTERS, "k8s_master_ssh": "ops@192.0.2.1", "workers": WORKERS}, 2),
+        ({"servers": ["ops@10.0.0.11", "ops@10.0.0.12"], "nfs_ip": "10.9.9.9", "workers": WORKERS}, 3),
+        ({"shop_master_ips": MASTERS, "k8s_master_ssh": "ops@192.0.2.1", "workers": WORKERS}, 3),
         ({"master1_ip": "10.0.0.11", "master2_ip": "10.0.0.12", "worker_ip": "10.0.0.21"}, 1),
         ({"first_master": {"name": "a", "ip": "10.0.0.11"}, "other_masters": ["10.0.0.12"], "workers": WORKERS}, 1),
-        ({"cp_ips": MASTERS, "patroni_etcd_ips": ["10.9.9.9"], "shop_workers": WORKERS}, 2),
-        ({"cp_ips": MASTERS, "control_node_ip": "10.9.9.9", "shop_workers": WORKERS}, 2),
-        ({"masters": MASTERS, "controllers": ["10.9.9.9"], "workers": WORKERS}, 2),
+        ({"cp_ips": MASTERS, "patroni_etcd_ips": ["10.9.9.9"], "shop_workers": WORKERS}, 3),
+        ({"cp_ips": MASTERS, "control_node_ip": "10.9.9.9", "shop_workers": WORKERS}, 3),
+        ({"masters": MASTERS, "controllers": ["10.9.9.9"], "workers": WORKERS}, 3),
         ({"masters": MASTERS, "shop_workers": WORKERS}, 2),
     ],
 )
@@ -162,6 +162,20 @@ async def run_offers(values, tmp_path):
     return found
 
 
+@pytest.mark.parametrize("shape", ["list", "map", "list of objects"])
+@pytest.mark.parametrize("first", ["master_ip", "control_plane_ip", "k8s_master", "etcd"])
+@pytest.mark.parametrize("others", ["additional_master_ips", "control_plane_private_ips", "control_plane_ips_v4"])
+async def test_ignored_output_with_more_masters_is_offered_alone_and_with_the_first(shape, first, others, tmp_path):
+    found = await run_offers({first: "10.0.0.10", others: SHAPES[shape](MASTERS), "workers": WORKERS}, tmp_path)
+    assert EXPECTED in found
+    assert (["10.0.0.10", *MASTERS.values()], list(WORKERS.values())) in found
+
+
+async def test_union_is_among_the_offers_that_are_shown(tmp_path):
+    values = {f"{zone}_masters": [f"10.0.{number}.1"] for number, zone in enumerate("abcdefgh")}
+    assert max(len(masters) for masters, _ in await run_offers(values, tmp_path)) == len(values)
+
+
 async def test_sole_inexact_name_may_be_the_workers_or_not(tmp_path):
     found = await run_offers({"master_ips": MASTERS, "agent_ip": "10.9.9.9"}, tmp_path)
     assert [workers for _, workers in found] == [["10.9.9.9"], []]
@@ -175,7 +189,7 @@ async def test_pools_of_workers_are_also_offered_together(tmp_path):
 @pytest.mark.parametrize("role", ["etcd", "master", "control_node", "agent", "worker", "node", "k8s_master"])
 def test_inexact_name_is_ignored_beside_exact_ones(role):
     spellings = ("{}_backup_host", "patroni_{}_ips", "first_{}_ip", "{}_ssh", "{}_public_ips", "{}2_ip")
-    values = ("10.9.9.9", "ops@10.9.9.9", ["10.9.9.7", "10.9.9.8", "10.9.9.9"])
+    values = ("10.9.9.9", "ops@10.9.9.9", ["10.9.9.8", "10.9.9.9"])
     for spelling, value in product(spellings, values):
         name = spelling.format(role)
         draft = convert({name: value, "master_ips": MASTERS, "worker_ips": WORKERS})
