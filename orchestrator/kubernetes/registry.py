@@ -188,6 +188,7 @@ _BUILT_IN = {
     "storagemigration.k8s.io": "storageversionmigrations",
 }
 _GROUPS = {resource: group for group, resources in _BUILT_IN.items() for resource in resources.split()}
+BUILT_IN_GROUPS = frozenset(_BUILT_IN)
 _STORED_AS = {"controllers": "replicationcontrollers", "ingress": "ingresses"}
 """Resources that etcd stores under another name. `kubernetes.registry` handles nodes, services and endpoints."""
 

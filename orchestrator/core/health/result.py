@@ -30,7 +30,8 @@ class FailingWebhook(Frozen):
     Attributes:
         configuration: The object that declares it, as `RESOURCE/NAME`.
         resources: The resources in its rules.
-        was_dead: Whether it had no backend in the snapshot, nor before the run. Then it does not count as a failure.
+        was_dead: Whether it had no backend in the snapshot, nor before the run. Then the run is not at fault.
+        matches_built_in: Whether a rule has one of Kubernetes' own API groups, and not only custom resources.
     """
 
     name: str
@@ -38,6 +39,7 @@ class FailingWebhook(Frozen):
     resources: tuple[str, ...]
     reason: str
     was_dead: bool = False
+    matches_built_in: bool = False
 
 
 class ApplicationHealth(Frozen):
@@ -85,6 +87,11 @@ class ApplicationHealth(Frozen):
         return tuple(webhook for webhook in self.failing_webhooks if not webhook.was_dead)
 
     @property
+    def blocking_webhooks(self) -> tuple[FailingWebhook, ...]:
+        """All but the leftovers of a removed operator, which block only its own resources."""
+        return tuple(webhook for webhook in self.failing_webhooks if webhook.matches_built_in or not webhook.was_dead)
+
+    @property
     def is_healthy(self) -> bool:
         has_stale_disk = any(moved.stale for moved in self.disks)
-        return not any((self.not_back, self.unconfirmed, self.newly_failing_webhooks, self.unchecked, has_stale_disk))
+        return not any((self.not_back, self.unconfirmed, self.blocking_webhooks, self.unchecked, has_stale_disk))

@@ -13,6 +13,7 @@ from orchestrator.core.health.lists import Object, name_of, quote_message, selec
 from orchestrator.core.health.result import FailingWebhook
 from orchestrator.core.hosts.api_calls import MERGE_PATCH, ApiRequest, ApiResponse
 from orchestrator.core.objects.webhooks import RequiredWebhook, strict_webhooks
+from orchestrator.kubernetes.registry import BUILT_IN_GROUPS
 
 _RESTRICTED = {
     "allowPrivilegeEscalation": False,
@@ -55,12 +56,17 @@ class WebhookScope:
     object_selector: str
     labels: Object
     has_conditions: bool
+    matches_built_in: bool
 
     def failing(self, reason: str) -> FailingWebhook:
         key = self.webhook.configuration
         configuration = f"{key.resource}/{key.name}"
         return FailingWebhook(
-            name=self.webhook.name, configuration=configuration, resources=self.resources, reason=reason
+            name=self.webhook.name,
+            configuration=configuration,
+            resources=self.resources,
+            reason=reason,
+            matches_built_in=self.matches_built_in,
         )
 
     def was_called(self, response: ApiResponse) -> bool:
@@ -94,6 +100,7 @@ def _scope(webhook: RequiredWebhook, entry: Object) -> WebhookScope:
             labels.setdefault(expression["key"], expression.get("values", ["check"])[0])
     resources = {str(resource) for rule in rules for resource in rule["resources"]}
     has_conditions = "matchConditions" in entry or any(rule.get("scope") == "Cluster" for rule in rules)
+    groups = {str(group) for rule in rules for group in rule["apiGroups"]}
     return WebhookScope(
         webhook=webhook,
         resources=tuple(sorted(resources)),
@@ -102,6 +109,7 @@ def _scope(webhook: RequiredWebhook, entry: Object) -> WebhookScope:
         object_selector=selector_text(selector),
         labels=labels,
         has_conditions=has_conditions,
+        matches_built_in=not groups.isdisjoint({"*", *BUILT_IN_GROUPS}),
     )
 
 

@@ -37,7 +37,7 @@ def describe_problems(health: ApplicationHealth) -> str | None:
     problems = []
     if count := len(health.not_back):
         problems.append(f"{pluralize(count, 'workload')} {agree(count, 'is', 'are')} not ready")
-    if count := len(health.newly_failing_webhooks):
+    if count := len(health.blocking_webhooks):
         problems.append(f"{pluralize(count, 'webhook')} {agree(count, 'blocks', 'block')} writes")
     if problems:
         return " and ".join(problems)
@@ -105,8 +105,8 @@ def webhook_command(webhook: FailingWebhook) -> tuple[str, str]:
 
 def investigate(health: ApplicationHealth) -> NextStep | None:
     """Return the command that shows details of the first problem. A webhook may be the cause of the others."""
-    if health.newly_failing_webhooks:
-        return suggest_external("kubectl", "describe", health.newly_failing_webhooks[0].configuration)
+    if health.blocking_webhooks:
+        return suggest_external("kubectl", "describe", health.blocking_webhooks[0].configuration)
     workloads = [workload for workload in health.not_back if workload.pod] or health.not_back
     return investigate_workload(workloads[0]) if workloads else None
 

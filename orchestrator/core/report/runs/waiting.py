@@ -45,7 +45,7 @@ def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
     health = _only_failing(health)
     databases = [leader.subject for leader in fenced_databases(plan, health)]
     jobs = [f"Job {name}" for name in awaiting_jobs(plan, health)]
-    failing = [f"webhook {webhook.name}" for webhook in health.newly_failing_webhooks]
+    failing = [f"webhook {webhook.name}" for webhook in health.blocking_webhooks]
     failing += [f"{workload.kind} {workload.namespace}/{workload.name}" for workload in health.not_back]
     nodes = [f"Node {name}" for name in health.blind_nodes]
     names_by_task = {"choose the primary of": databases, "resume or delete": jobs, "fix": failing, "reboot": nodes}
@@ -54,16 +54,16 @@ def waiting_tasks(plan: Plan, health: ApplicationHealth | None) -> list[str]:
 
 
 def _only_failing(health: ApplicationHealth | None) -> ApplicationHealth:
-    """Leave out the workloads that are only slow."""
+    """Leave out the workloads that are only slow, and the webhooks that were dead before the run."""
     if health is None:
         return ApplicationHealth()
     failing = tuple(workload for workload in health.not_back if workload.is_failing)
-    return replace(health, not_back=failing)
+    return replace(health, not_back=failing, failing_webhooks=health.newly_failing_webhooks)
 
 
 def _tasks(plan: Plan, health: ApplicationHealth) -> Iterator[Task]:
     """Yield the webhooks first, because they may reject the other commands."""
-    yield from _as_tasks(map(webhook_command, health.newly_failing_webhooks))
+    yield from _as_tasks(map(webhook_command, health.blocking_webhooks))
     yield from _as_tasks(leader_commands(fenced_databases(plan, health), health.reset_delays))
     yield from _job_tasks(plan, health)
     yield from _unedited_tasks(health.lacking_keys)

@@ -5,9 +5,10 @@ import pytest
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_work import later_bindings, later_volumes
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
+from orchestrator.core.health.webhooks import read_scopes
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.runs.health import health_lines
-from orchestrator.core.report.runs.waiting import waiting_error
+from orchestrator.core.report.runs.waiting import required_health_error, waiting_error
 from tests.support import builders
 from tests.unit.core.applications.objects import (
     DELETING,
@@ -97,3 +98,30 @@ def test_a_dead_webhook_is_listed_but_does_not_count(was_dead):
     assert (waiting_error(builders.plan(), health) is None) is was_dead
     assert health.is_healthy is was_dead
     assert any("a.io blocks writes to pods" in text for _, text in health_lines(health))
+
+
+@pytest.mark.parametrize(
+    ("group", "resource", "counts"),
+    [
+        ("", "pods", True),
+        ("*", "*", True),
+        ("networking.k8s.io", "ingresses", True),
+        ("cert-manager.io", "*/*", False),
+        ("gateway.networking.k8s.io", "gateways", False),
+        ("example.com", "pods", False),
+    ],
+)
+def test_require_healthy_counts_a_dead_webhook_of_a_built_in_resource(group, resource, counts):
+    rule = {"operations": ["CREATE"], "apiGroups": [group], "apiVersions": ["v1"], "resources": [resource]}
+    _, name, body = webhook(rules=[rule])
+    (scope,) = read_scopes("validatingwebhookconfigurations", {"metadata": {"name": name}, **body})
+    health = ApplicationHealth(failing_webhooks=(scope.failing("gone").model_copy(update={"was_dead": True}),))
+
+    error = required_health_error(builders.plan(), health)
+
+    assert waiting_error(builders.plan(), health) is None
+    assert health.is_healthy is not counts
+    assert (error is not None) is counts
+    if counts:
+        assert error.exit_code == 20
+        assert "a.io blocks writes" in error.tasks[0].text
