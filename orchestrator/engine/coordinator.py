@@ -222,9 +222,11 @@ class Coordinator:
         return not has_phase_started(self._fence.records, PhaseName.CLAIM)
 
     @property
-    def _may_have_started(self) -> bool:
-        """Whether a master may have begun the start phase. The markers of those in ``late`` are unknown."""
-        return bool(self.late) or has_phase_started(self.records, PhaseName.START)
+    def _has_started(self) -> bool | None:
+        """Whether a master has begun the start phase, or None if only the markers of those in ``late`` could tell."""
+        if has_phase_started(self.records, PhaseName.START):
+            return True
+        return None if self.late else False
 
     async def _run(self) -> RunResult:
         self.stop.is_plan_running = True
@@ -352,7 +354,7 @@ class Coordinator:
                 error = HaltedError(text, suggest_resume(self.plan.run))
                 if verdict.unreachable:
                     raise error
-                raise with_fallback(error, self.plan, phase.name, may_have_started=self._may_have_started)
+                raise with_fallback(error, self.plan, phase.name, has_started=self._has_started)
         started_at_s = self.clock.steady_time()
         if phase.order is Order.ROLLING:
             await self._run_rolling(phase)
@@ -404,9 +406,7 @@ class Coordinator:
             error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, exited)]
             if steps_are_stuck(self.plan, phase, failed):
                 late = self._late_masters.hosts
-                raise with_way_past_steps(
-                    error, self.plan, phase, failed, late, may_have_started=self._may_have_started
-                )
+                raise with_way_past_steps(error, self.plan, phase, failed, late, has_started=self._has_started)
             raise error
 
     async def _run_chain(self, steps: Sequence[Step], phase: Phase) -> Sequence[StepResult]:
@@ -492,7 +492,7 @@ class Coordinator:
             )
             error.tasks = [*error.tasks, *restart_tasks(self.plan, phase, hosts_that_do_not_start(phase, verdict))]
             is_stuck = barrier_is_stuck(self.plan, phase, verdict, self._fence.records)
-            raise with_fallback(error, self.plan, phase.name) if is_stuck else error
+            raise with_fallback(error, self.plan, phase.name, has_started=self._has_started) if is_stuck else error
         await self._finish_sweeps(phase)
         self._recorder.barrier_passed(phase, verdict)
 

@@ -12,7 +12,7 @@ from orchestrator.core.inventory.inventory import Inventory
 from tests.sim.cluster import INVENTORY
 from tests.sim.conftest import Sampler
 from tests.sim.faults import Fault, FaultKind, Faults
-from tests.sim.host import STATE, VendorBehaviour
+from tests.sim.host import DB, STATE, VendorBehaviour
 from tests.sim.host_scripts import now_s
 from tests.sim.invariants import SHARED_ETCD_SIZE
 from tests.sim.random_scenarios import with_late_master
@@ -238,3 +238,13 @@ def test_a_late_master_that_returns_without_its_markers_is_not_started() -> None
 def test_a_run_with_a_late_master_can_be_rolled_back() -> None:
     scenario = run_undo_scenario("rollback", lose_first_to_start(), vendor=MANUAL, inventory=POLICY, wait_s=700.0)
     assert (scenario.operation, scenario.violations) == ("rollback", [])
+
+
+def test_no_abort_is_suggested_if_only_a_skipped_master_has_started() -> None:
+    def skip_it_once(world: World) -> None:
+        world.late = frozenset(("master-1",)) - world.late
+        world.hosts["master-2"].disk.write(DB, "changed")
+
+    faults = {first_call("start.lift", INVENTORY): Fault(FaultKind.DONE)}
+    scenario = run_scenario(faults, vendor=MANUAL, between=skip_it_once, max_laptops=3)
+    assert [session.error.next_step.command for session in scenario.sessions[1:]] == ["status", "rollback"]

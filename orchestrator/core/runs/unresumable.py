@@ -22,18 +22,16 @@ _MEANINGS = {
     "abort": "`abort` cancels the run, and starts the masters on their previous data",
     "rollback": "`rollback` reverts to the data from before the restore",
     "restore": "a new restore can take over from this run",
+    "status": "`status` tells whether to abort or to roll back, once the skipped masters respond",
     "unlock": "`unlock` cancels the run, and releases the masters",
 }
 KEEP_RUNNING = "the workers' applications keep running as long as nobody restarts their pods, kubelets or machines"
 
 
-def fallback_command(
-    plan: Plan, phase: PhaseName, avoid: Collection[str] = (), *, may_have_started: bool = True
-) -> NextStep:
+def fallback_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ()) -> NextStep:
     """Return the command that ends a run which is stuck in ``phase``.
 
     ``avoid`` lists the masters that may lack the run's files, which are its copy of the snapshot and the old data.
-    ``may_have_started`` is False if the markers show that no master has begun the start phase.
     """
     names = [planned.name for planned in plan.phases]
     if plan.is_edited_rollback and not avoid:  # the set-aside data is untouched, and can still be renamed
@@ -42,11 +40,24 @@ def fallback_command(
         if PhaseName.START not in names[: names.index(phase) + 1]:
             return suggest_command("abort", plan.run, without=absent_hosts(plan))
         if plan.had_quorum and not avoid:
-            undo = "rollback" if may_have_started else "abort"
-            return suggest_command(undo, plan.run, without=absent_hosts(plan))
+            return suggest_command("rollback", plan.run, without=absent_hosts(plan))
     if plan.kind is PlanKind.RESTORE or (plan.kind.reverts_a_run and PhaseName.START in names):
         return take_over_command(plan, phase, avoid)
     return suggest_command("abort" if plan.kind.can_roll_back else "unlock", plan.run, without=absent_hosts(plan))
+
+
+def _fallback_by_markers(plan: Plan, phase: PhaseName, *, has_started: bool | None) -> NextStep:
+    """Choose between `abort` and `rollback` as they do themselves: by whether any master has begun the start phase.
+
+    The failed phase does not show that. A late master catches up on earlier phases, or was the only one to start.
+    ``has_started`` is None if only the markers of the masters that `--late` skips could tell.
+    """
+    command = fallback_command(plan, phase)
+    if plan.undoes or plan.kind is not PlanKind.RESTORE or command.command == "restore":
+        return command
+    if has_started is None:
+        return suggest_command("status", plan.run)
+    return fallback_command(plan, PhaseName.START if has_started else PhaseName.CLAIM)
 
 
 def explain_fallback(step: NextStep) -> str:
@@ -88,10 +99,10 @@ def take_over_command(plan: Plan, phase: PhaseName, avoid: Collection[str] = ())
 
 
 def with_fallback(
-    error: OrchestratorError, plan: Plan, phase: PhaseName, *, may_have_started: bool = True
+    error: OrchestratorError, plan: Plan, phase: PhaseName, *, has_started: bool | None = False
 ) -> OrchestratorError:
     """Return the error with the fallback as its suggested command, for a failure that `resume` cannot fix."""
-    command = fallback_command(plan, phase, may_have_started=may_have_started)
+    command = _fallback_by_markers(plan, phase, has_started=has_started)
     advice = f"if you cannot fix the cause and `resume`, {explain_fallback(command)}"
     if plan.kind.reverts_a_run and phase in (PhaseName.START, PhaseName.API):
         advice += f"; until then, {KEEP_RUNNING}"
@@ -111,7 +122,7 @@ def with_way_past_steps(
     failed: Sequence[StepResult],
     late: Collection[str],
     *,
-    may_have_started: bool,
+    has_started: bool | None,
 ) -> OrchestratorError:
     """Return the error with its fallback. If only a minority of members cannot start, the others can serve first."""
     hosts = sorted({*late, *(result.step.host for result in failed)})
@@ -121,7 +132,7 @@ def with_way_past_steps(
         partial = type(error)(with_advice(error.message, advice), suggest_resume(plan.run, late=hosts))
         partial.tasks = error.tasks
         return partial
-    return with_fallback(error, plan, phase.name, may_have_started=may_have_started)
+    return with_fallback(error, plan, phase.name, has_started=has_started)
 
 
 def steps_are_stuck(plan: Plan, phase: Phase, failed: Sequence[StepResult]) -> bool:
