@@ -45,7 +45,7 @@ from orchestrator.app.session.checking import verify_presumed_lost
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory, new_attempt_name
 from orchestrator.app.session.member_hashes import MemberHasher
-from orchestrator.app.session.terminal import ask
+from orchestrator.app.session.terminal import ask, time_at_prompts_s
 from orchestrator.core.inventory.inventory import Role
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.component import Component
@@ -129,11 +129,13 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     disks = RunDisks(cluster, plan, new_attempt_name(attempt.number))
+    began_s = cluster.started_s + time_at_prompts_s()
     try:
-        completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks))
+        completed = await extension.verify(await _run_attempt(cluster, plan, attempt, extension, disks, began_s))
         if completed.error:
             disks.add_suspects(completed.error)
         completed = await _with_applications(cluster, completed, attempt.options, disks)
+        completed = replace(completed, total_s=cluster.clock.steady_time() - began_s)
         completed = replace(completed, next_backup=await suggest_backup(cluster, plan, completed.result.up_at_s))
         completed = replace(completed, missing_schedule=await look_for_missing_schedule(cluster, plan))
     except _ImmediateExitError:  # exit without waiting for notifications
@@ -179,11 +181,11 @@ async def _with_applications(
     if error is None and options.require_healthy:
         error = required_health_error(completed.plan, health)
     error = error or waiting_error(completed.plan, health)
-    return replace(completed, health=health, error=error, total_s=cluster.clock.steady_time() - cluster.started_s)
+    return replace(completed, health=health, error=error)
 
 
 async def _run_attempt(
-    cluster: Cluster, plan: Plan, attempt: Attempt, extension: RunExtension, disks: RunDisks
+    cluster: Cluster, plan: Plan, attempt: Attempt, extension: RunExtension, disks: RunDisks, began_s: float
 ) -> CompletedRun:
     bytes_per_s = parse_rate(attempt.options.limit_rate)
     answers = attempt.options.answers
@@ -232,7 +234,7 @@ async def _run_attempt(
     )
     events = merge_events(read_journal(journal.directory), attempt.past)
     _count_earlier_outage(coordinator, events)
-    coordinator.result.earlier_s = seconds_before(attempt_name, cluster.started_s, events)
+    coordinator.result.earlier_s = seconds_before(attempt_name, began_s, events)
     was_up = coordinator.result.up_at_s is not None
     detaching = asyncio.ensure_future(disks.detach_meanwhile(coordinator.result))
     try:
@@ -247,7 +249,7 @@ async def _run_attempt(
             departed = {host.node for host in plan.inventory.hosts_with_role(Role.DEPARTED)} & disks.absent_nodes
             completed = await _with_evidence(cluster, completed, sorted(departed.union(disks.departed_nodes)))
         _record_api_failures(journal, completed.served)
-        return replace(completed, total_s=cluster.clock.steady_time() - cluster.started_s)
+        return completed
     finally:
         detaching.cancel()
         recheck.cancel()

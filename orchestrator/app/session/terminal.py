@@ -5,12 +5,13 @@ import signal
 import sys
 import termios
 import tty
-from collections.abc import Awaitable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import lru_cache
 from pathlib import Path
 from types import FrameType
 
+from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.screen.wrapping import fit_line
 from orchestrator.engine.stop import StopState, record_signal
@@ -101,14 +102,35 @@ def interruptible() -> Iterator[None]:
             signal.signal(number, handler)
 
 
+class _Keyboard:
+    """Keeps two questions from sharing one answer. A login can ask at any time."""
+
+    def __init__(self) -> None:
+        self.lock = asyncio.Lock()
+        self.waited_s = 0.0
+
+    @asynccontextmanager
+    async def in_use(self) -> AsyncIterator[None]:
+        clock = SystemClock()
+        async with self.lock:
+            began_s = clock.steady_time()
+            try:
+                yield
+            finally:
+                self.waited_s += clock.steady_time() - began_s
+
+
 @lru_cache(maxsize=1)
-def _keyboard(_: asyncio.AbstractEventLoop) -> asyncio.Lock:
-    """Return the lock that keeps two questions from sharing one answer. A login can ask at any time."""
-    return asyncio.Lock()
+def _keyboard(_: asyncio.AbstractEventLoop) -> _Keyboard:
+    return _Keyboard()
 
 
 def is_asking() -> bool:
-    return _keyboard(asyncio.get_running_loop()).locked()
+    return _keyboard(asyncio.get_running_loop()).lock.locked()
+
+
+def time_at_prompts_s() -> float:
+    return _keyboard(asyncio.get_running_loop()).waited_s
 
 
 async def ask(question: str) -> str:
@@ -118,7 +140,7 @@ async def ask(question: str) -> str:
     """
     width = stderr_console().width
     lines = [*fit_line(line, width) for line in question.rstrip().splitlines()]
-    async with _keyboard(asyncio.get_running_loop()):
+    async with _keyboard(asyncio.get_running_loop()).in_use():
         print("", *lines, sep="\n", end=" ", file=sys.stderr, flush=True)
         return (await _read_line()).strip()
 
@@ -126,7 +148,7 @@ async def ask(question: str) -> str:
 async def ask_secret(question: str, timeout_s: float | None = None) -> str | None:
     """Read one line without echoing it, or return None after Ctrl-D or the timeout. A signal can interrupt this."""
     try:
-        async with _keyboard(asyncio.get_running_loop()), asyncio.timeout(timeout_s):
+        async with _keyboard(asyncio.get_running_loop()).in_use(), asyncio.timeout(timeout_s):
             return await _read_hidden(question)
     except TimeoutError:
         return None
