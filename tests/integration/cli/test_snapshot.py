@@ -128,6 +128,10 @@ def test_encrypted_file_needs_identity(path: Path, tmp_path: Path) -> None:
         assert terminal.end() == 0
     assert terminal.seen.count(b"AGE-SECRET-KEY-1") == 1, "only the terminal's echo"
 
+    with Terminal(Laptop(tmp_path / "script", None), "snapshot", "verify", "--json", file) as terminal:
+        assert terminal.end() == 64
+    assert b"Path of the file" not in terminal.seen
+
 
 def test_file_on_master_needs_inventory() -> None:
     argv = [sys.executable, "-m", "orchestrator", "snapshot", "verify", "master-1:/backup.db"]
