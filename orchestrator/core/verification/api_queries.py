@@ -231,7 +231,7 @@ def _list_errors(text: str) -> Iterable[tuple[str, str]]:
     for line in text.splitlines():
         resource, status, _, message = (*line.split(" ", 3), "", "", "")[:4]
         if status not in ("200", "404"):  # 404 is not an error: it means that no API serves the resource
-            yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:220])
+            yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:420])
 
 
 def _lease_revision(body: str) -> int | None:

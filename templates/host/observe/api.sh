@@ -88,9 +88,10 @@ for resource; do
     remaining=$(grep -o '"remainingItemCount": *[0-9]*' "$folder/list" | tr -dc 0-9)
     error=
     if [ "$status" != 200 ]; then
-        error=$(grep -o '"message": *"[^"]*' "$folder/list" | head -n 1 | cut -d '"' -f 4 | cut -c 1-200)
+        error=$(grep -oE '"message": *"([^"\\]|\\.)*' "$folder/list" | head -n 1 | cut -d '"' -f 4- |
+            sed 's/\\\\*"/"/g' | cut -c 1-400)
     fi
-    echo "$resource $status $((listed + ${remaining:-0}))${error:+ $error}"
+    printf '%s\n' "$resource $status $((listed + ${remaining:-0}))${error:+ $error}"
 done | fact counts
 expected=$(grep -o '"cells":' "$folder/nodes" | wc -l)
 renewed() { # Prints the names of the leases in the events.

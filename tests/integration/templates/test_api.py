@@ -29,6 +29,9 @@ NEEDED = "cat env grep head mkdir openssl printf rm sed sh sort tail timeout tr 
 NODES = {"m1": "Ready", "w1": "NotReady"}
 
 
+CONVERSION_ERROR = 'conversion webhook for a/v1, Kind=A failed: Post "https://a.b.svc/convert": service "a" not found'
+
+
 def _table(cells: list[list[str]], more: int = 0) -> dict[str, Any]:
     """Build a list in Kubernetes' `as=Table` format."""
     columns = [{"name": name, "type": "string"} for name in ("Name", "Status", "Roles")]
@@ -86,6 +89,7 @@ class ApiHandler(BaseHTTPRequestHandler):
                 {"versions": [{"groupVersion": f"example.com/{version}"} for version in ("v3", "v2")]},
             ),
             "/apis/example.com/v2/widgets": (200, _table([["a", "", ""]])),
+            "/api/v1/pods": (500, {"kind": "Status", "message": CONVERSION_ERROR, "code": 500}),
             NODE_LEASES: (200, _table([["m1", "", ""]], more=1)),
             f"{LEADERS}kube-scheduler": (
                 200,
@@ -293,6 +297,11 @@ def test_server_error_is_a_fault(host: FakeHost, server: Server, behavior: Behav
     behavior.nodes_status = 500
     responses = query_api(host, server, kubeconfig(host, server.pki))
     assert (responses.unasked, responses.fault) == ("", "no list of nodes (HTTP 500)")
+
+
+def test_error_is_quoted_beyond_its_quotation_marks(host: FakeHost, server: Server) -> None:
+    responses = query_api(host, server, kubeconfig(host, server.pki), resources=("/pods",))
+    assert responses.errors == {"/pods": f"HTTP 500 {CONVERSION_ERROR}"}
 
 
 def test_only_readiness_is_queried_without_curl(host: FakeHost, server: Server) -> None:
