@@ -117,6 +117,11 @@ def with_alias(name: str, alias: str) -> str:
     return f"{name} ({alias})"
 
 
+def bracketed(host: str) -> str:
+    """Return a host as it is written before a port."""
+    return f"[{host}]" if ":" in host else host
+
+
 def one_per_line(heading: str, texts: Sequence[str]) -> str:
     """Format a single text as `heading: text`, and several texts as indented lines below the heading."""
     lines = [one_line(text) for text in texts]

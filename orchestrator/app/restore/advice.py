@@ -16,7 +16,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.checks.outage import needs_diagnosis, no_diagnosis_finding
 from orchestrator.core.hosts.history import doubt_about_history, revisions_since_restore
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, unchecked
+from orchestrator.core.model.finding import Finding, Severity, unchecked
 from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import event_time
@@ -97,7 +97,8 @@ class AdviceMeanwhile:
 
 def _print_advice(advice: Advice, session: Session) -> None:
     for finding in advice.findings:
-        session.warn(f"{finding.what} ({finding.remedy})" if finding.remedy else finding.what)
+        if finding.severity is not Severity.INFO:
+            session.warn(f"{finding.what} ({finding.remedy})" if finding.remedy else finding.what)
     if advice.wal_hint:
         session.reporter.note(advice.wal_hint)
 
@@ -119,7 +120,8 @@ async def _diagnose(checked: CheckedRestore, cluster: Cluster) -> Advice:
     observations = replace(first, snapshot_facts=checked.scan.facts)
     diagnosis = await diagnose_for_plan(cluster, observations, preflight.findings, seeks_cause=seeks_cause)
     unused = tuple(unused_copies(diagnosis.state, source.salvaged_from))
-    causes = verdict_findings(diagnosis) if seeks_cause else ()
+    is_quorum_lost = any(finding.name == Check.QUORUM_LOST for finding in preflight.findings)
+    causes = verdict_findings(diagnosis, knows_lost_quorum=is_quorum_lost) if seeks_cause else ()
     return Advice((*warn_of_unused(unused), *causes), unused_copies=unused)
 
 

@@ -49,8 +49,12 @@ class Diagnosis:
     @property
     def summary(self) -> str:
         """The conclusion, and the cause to remove first."""
+        return " ".join((self.sentences[0], *self.first_cause))
+
+    @property
+    def first_cause(self) -> tuple[str, ...]:
         cause = self.verdict.cause
-        return f"{self.sentences[0]} On {self.verdict.hosts[0]}, {cause.summary}." if cause else self.sentences[0]
+        return (f"On {self.verdict.hosts[0]}, {cause.summary}.",) if cause else ()
 
     @property
     def candidates(self) -> tuple[Source, ...]:

@@ -15,9 +15,9 @@ from orchestrator.core.diagnosis.state import (
     may_have_more,
 )
 from orchestrator.core.diagnosis.verdict import Remedy, other_restores
-from orchestrator.core.diagnosis.wording import instruction, told_causes
+from orchestrator.core.diagnosis.wording import BEYOND_LOST_QUORUM, instruction, told_causes
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, warn
+from orchestrator.core.model.finding import Finding, Severity, warn
 from orchestrator.core.replay.sources import is_within
 from orchestrator.core.text import join_names
 
@@ -25,15 +25,27 @@ _STOPPING_S = 10
 """Members that were stopped together have their last writes within this time."""
 
 
-def verdict_findings(diagnosis: Diagnosis) -> Iterator[Finding]:
-    """Yield the verdict as a finding, for a plan that is made during an outage."""
+def verdict_findings(diagnosis: Diagnosis, *, knows_lost_quorum: bool = False) -> Iterator[Finding]:
+    """Yield the verdict as a finding, for a plan that is made during an outage.
+
+    With ``knows_lost_quorum``, the plan's headline has that fact. A verdict that adds no decision is then no warning.
+    """
     state = diagnosis.state
     if state.open_run:
         return
     verdict = diagnosis.verdict
     has_offers = verdict.offers or other_restores(state, verdict)
     is_being_followed = state.named and (verdict.step is Remedy.RESTORE or has_offers)
-    yield warn(Check.DIAGNOSIS, "", diagnosis.summary, "" if is_being_followed else instruction(state, verdict))
+    remedy = "" if is_being_followed else instruction(state, verdict)
+    conclusion = diagnosis.sentences[0]
+    if not (knows_lost_quorum and conclusion in BEYOND_LOST_QUORUM):
+        yield warn(Check.DIAGNOSIS, "", diagnosis.summary, remedy)
+    elif news := (*BEYOND_LOST_QUORUM[conclusion], *diagnosis.first_cause):
+        yield warn(Check.DIAGNOSIS, "", " ".join(news), remedy)
+    elif remedy:
+        yield warn(Check.DIAGNOSIS, "", remedy, "")
+    else:
+        yield Finding(name=Check.DIAGNOSIS, severity=Severity.INFO, what=conclusion)
 
 
 def warn_of_unused(copies: Sequence[str]) -> Iterator[Finding]:

@@ -37,6 +37,11 @@ _SERVICE_NAMES = {
     ServiceKind.PODS: "the control plane's pods",
     ServiceKind.API_SERVICES: "the APIServices",
 }
+_NO_QUORUM = "etcd has no quorum."
+_TOO_FEW_MEMBERS = "etcd has no quorum, and too few members can start again."
+_REPAIRABLE = "etcd has no quorum. No restore is needed."
+BEYOND_LOST_QUORUM = {_NO_QUORUM: (), _TOO_FEW_MEMBERS: (), _REPAIRABLE: ("No restore is needed.",)}
+"""What is left of these conclusions for an operator who is about to restore, and knows that the quorum is lost."""
 
 
 def describe(state: ClusterState, verdict: Verdict) -> tuple[str, ...]:
@@ -146,13 +151,13 @@ def _conclusion_without_quorum(state: ClusterState, verdict: Verdict) -> str:
     if state.has_quorum is None:
         return "Cannot determine whether etcd has a quorum."
     if verdict.cause and any(verdict.cause == source.way_back for source in state.sources):
-        return "etcd has no quorum. No restore is needed."
+        return _REPAIRABLE
     kept = [member for member in state.voters if not member.needs_new_data]
     if len(kept) < state.majority:
-        return "etcd has no quorum, and too few members can start again."
+        return _TOO_FEW_MEMBERS
     if verdict.step is Remedy.REPAIR and sum(map(_will_serve, kept)) >= state.majority:
-        return "etcd has no quorum. No restore is needed."
-    return "etcd has no quorum."
+        return _REPAIRABLE
+    return _NO_QUORUM
 
 
 def _will_serve(member: Member) -> bool:

@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from pydantic import Field
 
+from orchestrator.core.text import bracketed
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.frozen import Frozen
 
@@ -102,11 +103,7 @@ class Move(Frozen):
     @property
     def url_heirs(self) -> dict[str, str]:
         """The ``heirs``, as they are written in a URL."""
-        return {_bracketed(old): _bracketed(new) for old, new in self.heirs.items()}
-
-
-def _bracketed(host: str) -> str:
-    return f"[{host}]" if ":" in host else host
+        return {bracketed(old): bracketed(new) for old, new in self.heirs.items()}
 
 
 def after_move(snapshot: SnapshotFacts, move: Move | None) -> SnapshotFacts:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 
 from orchestrator.core.replay.sources import WalPlace, WalSource
-from orchestrator.core.text import format_duration, format_utc
+from orchestrator.core.text import format_duration, format_utc, pluralize
 from orchestrator.errors import RefusedError
 from orchestrator.etcd.keyspace import main_revision
 from orchestrator.etcd.snapshot import ParsedSnapshot
@@ -197,18 +197,18 @@ def measure_loss(reach: Reach, wals: Sequence[WalSource]) -> SalvageLoss:
     if not any(source.kind is WalPlace.LIVE for source in wals) and entries == 0:
         entries, description = None, f"any write that only other data has, even from before {until_utc}"
     elif entries == 0:
-        description = f"nothing that is in the WALs: they end with entry {end}, written {until_utc}"
+        description = f"nothing from the disks that were read: their last write was at {until_utc}"
     else:
-        description = f"{_describe_entries(reach.index, entries)}; {_describe_period(reach.time_s, until_s)}"
+        description = f"{_describe_entries(entries)}; {_describe_period(reach.time_s, until_s)}"
     return SalvageLoss(
         entries=entries, after_index=reach.index, from_utc=from_utc, until_utc=until_utc, description=description
     )
 
 
-def _describe_entries(index: int, count: int | None) -> str:
+def _describe_entries(count: int | None) -> str:
     if count is None:
-        return f"any entries after {index}: no readable WAL shows how many"
-    return f"1 entry ({index + 1})" if count == 1 else f"{count:,} entries ({index + 1} to {index + count})"
+        return "any later writes: no readable WAL shows how many"
+    return f"the writes in the last {pluralize(count, 'log record')}"
 
 
 def _describe_period(from_s: float, until_s: float) -> str:

@@ -304,11 +304,8 @@ def test_untrusted_text_is_not_rendered_as_markup() -> None:
             )
             for phase in plan.phases
         )
-        page = render_runbook(
-            plan.model_copy(
-                update={"losses": losses_of(LossReason.UNDO, [text]), "snapshot_path": text, "phases": phases}
-            )
-        )
+        losses = losses_of(LossReason.UNDO, [text])
+        page = render_runbook(plan.model_copy(update={"losses": losses, "snapshot_path": text, "phases": phases}))
         tokens = MarkdownIt().enable("strikethrough").parse(page)
         return [(token.type, token.content) for parent in tokens for token in parent.children or [parent]]
 

@@ -213,7 +213,7 @@ async def test_loss_is_stated_in_entries_and_time(scene: Scene) -> None:
     result = await scene.salvage()
     missing = LAST - result.metadata.snapshot.revision
     assert 0 < missing == result.loss.entries < LAST - EARLY
-    assert f"{missing} entries" in result.document().may_be_missing and result.loss.until_utc
+    assert f"{missing} log records" in result.document().may_be_missing and result.loss.until_utc
 
 
 @full

@@ -28,6 +28,8 @@ from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import (
+    MAX_NAMED,
+    bracketed,
     format_age,
     format_duration,
     format_size,
@@ -69,12 +71,24 @@ _TITLES = {
     PlanKind.UNLOCK: "Unlock the masters of",
 }
 """The title for each kind of plan. The cluster's name is appended to it."""
+_EMPTY_DIRECTORY_BYTES = 32 << 10
+"""A directory without etcd's data takes a few blocks, even with `lost+found`."""
 _STRATEGY_NOTES = {"aided": "its agent will restore the data", "manual": "etcd's tool will restore the data"}
 
 
 def plan_title(plan: Plan) -> str:
     title = "Roll back the files on the masters of" if undoes_put_back(plan) else _TITLES[plan.kind]
-    return f"{title} {plan.inventory.cluster}"
+    return f"{title} {plan.inventory.cluster} ({describe_addresses(plan)})"
+
+
+def describe_addresses(plan: Plan) -> str:
+    """Return the first masters' addresses, which tell copied inventories apart. Tunnels differ only in their ports."""
+    masters = plan.inventory.masters
+    addresses = []
+    for host in masters[:MAX_NAMED]:
+        has_usual_port = host.port in (None, 22)
+        addresses.append(host.address if has_usual_port else f"{bracketed(host.address)}:{host.port}")
+    return join_names(addresses, total=len(masters))
 
 
 def subject_lines(plan: Plan) -> Lines:
@@ -254,7 +268,8 @@ def describe_set_aside(plan: Plan) -> str:
     by_path: dict[str, list[str]] = {}
     for host, path in old_data_paths(plan).items():
         by_path.setdefault(path, []).append(host)
-    if not by_path:
+    is_empty = plan.kind is PlanKind.RESTORE and plan.estimate.kept_bytes <= len(plan.masters) * _EMPTY_DIRECTORY_BYTES
+    if not by_path or is_empty:
         return ""
     places = "; ".join(f"{path} on {describe_hosts(plan, hosts)}" for path, hosts in by_path.items())
     if plan.kind is PlanKind.ROLLBACK:

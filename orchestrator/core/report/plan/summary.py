@@ -22,6 +22,7 @@ from orchestrator.core.report.plan.cost import cloud_lines, cost_warnings
 from orchestrator.core.report.plan.effects import application_lines
 from orchestrator.core.report.plan.losses import describe_briefly
 from orchestrator.core.report.plan.overview import (
+    describe_addresses,
     describe_hosts,
     describe_relation,
     describe_restarts,
@@ -106,7 +107,7 @@ def _describe_action(plan: Plan) -> str:
 
 
 def _describe_hosts(plan: Plan) -> str:
-    masters = pluralize(len(plan.masters), "master")
+    masters = f"{pluralize(len(plan.masters), 'master')} ({describe_addresses(plan)})"
     if workers := restarted_workers(plan):
         return f"{masters}, then {pluralize(len(workers), 'worker')}"
     return masters
@@ -139,11 +140,15 @@ def _restart_verb(plan: Plan) -> str:
 
 
 def warning_lines(plan: Plan) -> Lines:
-    """Return what the checks have found, except for mere information, and the lost quorum that the headline has."""
+    """Return what the checks have found, except for what needs no decision.
+
+    The headline has the lost quorum. A restore tool that could not be checked is checked before anything stops.
+    """
     problems = [finding for finding in plan.findings if finding.severity is not Severity.INFO]
     lines = []
     for hosts, finding in group_findings(problems):
-        if finding.name == Check.QUORUM_LOST:
+        is_checked_later = finding.name == Check.TOOL and not finding.checked
+        if finding.name == Check.QUORUM_LOST or is_checked_later:
             continue
         text = finding.what if hosts == CLUSTER_LABEL else f"{hosts}: {finding.what}"
         if remedy := format_remedy(finding):

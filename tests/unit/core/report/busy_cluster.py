@@ -89,7 +89,7 @@ def ordinary_plan(workloads, *, has_quorum):
     )
     findings = [finding for finding in plan.findings if finding.name != Check.OTHER_CLUSTER]
     if not has_quorum:
-        findings.append(warn(Check.DIAGNOSIS, "", "etcd has no quorum, and too few members can start again.", ""))
+        findings.append(warn(Check.DIAGNOSIS, "", "On master-2, etcd's data is damaged.", ""))
     changes = {
         "findings": tuple(findings),
         "losses": (_LATER_WRITES,),

@@ -15,7 +15,8 @@ from orchestrator.core.model.applications import (
     SuspensionCause,
     WriteKind,
 )
-from orchestrator.core.model.finding import Finding, Severity
+from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.finding import Finding, Severity, block, unchecked
 from orchestrator.core.model.job_work import RunOutcome, UnrepeatedRun
 from orchestrator.core.model.leaders import Leader, LeaderAction, SystemName
 from orchestrator.core.report.plan.overview import PlanPreview
@@ -127,6 +128,32 @@ def test_a_check_of_another_release_is_shown():
     plan = builders.plan().model_copy(update={"findings": (finding,)})
 
     assert warning_lines(plan) == (("warning", "master-2: it hums; listen [unheard-of]"),)
+
+
+def test_a_restore_tool_that_the_run_will_check_is_shown_only_with_verbose(printed):
+    later = unchecked(Check.TOOL, "master-1", "whether the image has a tool", "")
+    plan = builders.plan().model_copy(update={"findings": (later, block(Check.TOOL, "master-2", "no etcdutl", ""))})
+
+    assert warning_lines(plan) == (("blocker", "master-2: no etcdutl [tool]"),)
+    assert later.what in printed(print_plan, preview(plan, verbose=1), width=200)
+
+
+def test_the_headline_tells_copied_inventories_apart():
+    plan = builders.plan(builders.inventory(5), builders.masters(5))
+    first, *others = plan.inventory.hosts
+    tunnel = first.model_copy(update={"address": "::1", "port": 2201})
+    copied = plan.model_copy(update={"inventory": plan.inventory.model_copy(update={"hosts": (tunnel, *others)})})
+
+    assert "5 masters (10.20.0.11, 10.20.0.12, 10.20.0.13 and 2 more)" in plan_headline(plan)
+    assert "([::1]:2201, 10.20.0.12," in plan_headline(copied)
+
+
+@pytest.mark.parametrize(("kept_bytes", "is_said"), [(0, False), (3 * 20480, False), (64 << 20, True)])
+def test_empty_machines_have_nothing_to_set_aside(kept_bytes, is_said):
+    plan = builders.plan()
+    plan = plan.model_copy(update={"estimate": plan.estimate.model_copy(update={"kept_bytes": kept_bytes})})
+
+    assert ("set aside" in dict(completed(plan).lines())) == is_said
 
 
 def test_a_saved_plan_has_its_age_and_that_of_its_snapshot(printed):

@@ -34,7 +34,7 @@ def full_plan() -> Plan:
 def test_smallest_plan(printed: Printed) -> None:
     plan = builders.plan(builders.inventory(masters=1, workers=0, volumes=Volumes.PAUSE))
     text = printed(print_plan, PlanPreview(plan.model_copy(update={"findings": ()})))
-    assert text.startswith("Restore prod-1: 1 master.\n")
+    assert text.startswith("Restore prod-1: 1 master (10.20.0.11).\n")
     assert "but NOT the workers" in text
     assert "the run will pause for you to restore them" in text
     assert "warning" not in text
@@ -97,7 +97,7 @@ def test_worker_restart_plan(printed: Printed, full_plan: Plan) -> None:
         }
     )
     text = printed(print_plan, PlanPreview(plan, shows_steps=True))
-    assert text.startswith("Restart the workers of prod-1\n")
+    assert text.startswith("Restart the workers of prod-1 (10.20.0.11, 10.20.0.12, 10.20.0.13)\n")
     assert NO_RETURN_LABEL not in text
     assert "2 hosts at a time; no more batches after a failure" in text
     assert "Plan: 3 workers to restart, with all pods." in text
