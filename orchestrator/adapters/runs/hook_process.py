@@ -10,23 +10,27 @@ A hook outlives the command that started it. So `hook_supervisor` waits for it, 
     none, or a signal    exists     may still write, itself or through a child
     none, or a signal    is gone    has ended
 
-Once the group is gone, or the laptop has rebooted, another program may get its id. The lock tells the two apart.
+Once the group is gone, or the laptop has rebooted, another program may get its id. The lock tells the two apart. A
+damaged file, as after a power cut, counts as missing.
 """
 
 import fcntl
 import os
+import re
+import signal
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from orchestrator.adapters.user_file import read_file
 from orchestrator.core.runs.hooks import HookProcess
 from orchestrator.core.runs.markers import was_killed
-from orchestrator.core.text import to_int
 
 # An upgrade may replace the package and its virtual environment before the hook starts.
 _SUPERVISOR = Path(__file__).with_name("hook_supervisor.py").read_text(encoding="utf-8")
 _PYTHON = os.path.realpath(sys.executable)
+TIMEOUT_SIGNALS = (signal.SIGUSR1, signal.SIGUSR2)
+"""The signals with which the supervisor's group is told to terminate the hook's group, and to kill it."""
 
 
 def supervised(argv: Sequence[str], name: Path) -> tuple[str, ...]:
@@ -56,13 +60,27 @@ def has_succeeded(name: Path) -> bool:
 
 
 def group_exists(group: int) -> bool:
+    """Zombies do not count. In a container whose first process reaps no orphans, they stay for ever."""
     try:
         os.killpg(group, 0)
     except ProcessLookupError:
         return False
     except PermissionError:  # its processes belong to another user, as under sudo
-        return True
-    return True
+        pass
+    zombies = list(_find_zombies(group))
+    return not zombies or not all(zombies)  # without a member in /proc, as on macOS, the signal decides
+
+
+def _find_zombies(group: int) -> Iterator[bool]:
+    """Yield for each visible member of the group whether it is a zombie. proc_pid_stat(5) lists the fields."""
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            state, _, its_group, *others = path.read_bytes().rpartition(b")")[2].split()
+        except OSError, ValueError:  # it has just ended
+            continue
+        if int(its_group) == group:
+            thread_count = int(others[14])  # a process looks like a zombie once its first thread has exited
+            yield state == b"Z" and thread_count <= 1
 
 
 def _is_unlocked(path: Path) -> bool:
@@ -76,7 +94,9 @@ def _is_unlocked(path: Path) -> bool:
 
 def _read_numbers(path: Path) -> list[int]:
     try:
-        words = read_file(path).decode(errors="replace").split()
+        content = read_file(path)
     except OSError:
         return []
-    return [to_int(word) for word in words]
+    if not re.fullmatch(rb"[0-9]{1,9}( [0-9]{1,9})?\n", content):
+        return []
+    return [int(word) for word in content.split()]

@@ -23,7 +23,12 @@ _POLL_S, _KILL_AFTER_S, _TAIL_BYTES = 0.2, 10.0, 4096
 
 
 async def run_local_command(
-    argv: Sequence[str], env: Mapping[str, str], timeout_s: float, log: Path, clock: Clock
+    argv: Sequence[str],
+    env: Mapping[str, str],
+    timeout_s: float,
+    log: Path,
+    clock: Clock,
+    timeout_signals: Sequence[int] = (signal.SIGTERM, signal.SIGKILL),
 ) -> ActionOutcome:
     """Run a command and wait for it to exit. Its output is appended to the file ``log``.
 
@@ -40,7 +45,7 @@ async def run_local_command(
     while process.poll() is None and clock.monotonic() < deadline_s:
         await clock.sleep(_POLL_S)
     if process.poll() is None:
-        await _terminate(process, clock)
+        await _terminate(process, timeout_signals, clock)
         detail = f"it timed out after {format_duration(timeout_s)} and was killed; its output: {log}"
         return ActionOutcome(ActionResult.DIED, TIMED_OUT, _log_tail(log), detail)
     exit_code = process.returncode
@@ -66,9 +71,9 @@ def _start(argv: Sequence[str], env: Mapping[str, str], log: Path) -> subprocess
         )
 
 
-async def _terminate(process: subprocess.Popen[bytes], clock: Clock) -> None:
-    """Stop the command and its children, first with SIGTERM and then with SIGKILL."""
-    for signal_number in (signal.SIGTERM, signal.SIGKILL):
+async def _terminate(process: subprocess.Popen[bytes], signals: Sequence[int], clock: Clock) -> None:
+    """Send one signal after another, until the command and its children have ended."""
+    for signal_number in signals:
         with suppress(ProcessLookupError, PermissionError):  # it has just ended, or runs under sudo
             os.killpg(process.pid, signal_number)
         deadline_s = clock.monotonic() + _KILL_AFTER_S

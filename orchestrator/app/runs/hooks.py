@@ -5,17 +5,24 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from orchestrator.adapters.runs.hook_process import find_hook_process, has_succeeded, recorded_hooks, supervised
+from orchestrator.adapters.runs.hook_process import (
+    TIMEOUT_SIGNALS,
+    find_hook_process,
+    has_succeeded,
+    recorded_hooks,
+    supervised,
+)
 from orchestrator.adapters.runs.journal import read_journal
-from orchestrator.adapters.runs.local_command import run_local_command
+from orchestrator.adapters.runs.local_command import NOT_STARTED_EXIT_CODE, run_local_command
 from orchestrator.app.runs.history import RunState
+from orchestrator.app.runs.run_journal import save_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.refusals import describe_blockers
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import block
 from orchestrator.core.model.hooks import LocalHook
-from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionState
+from orchestrator.core.model.outcome import ActionOutcome, ActionRecord, ActionResult, ActionState
 from orchestrator.core.model.plan import Plan, Step
 from orchestrator.core.runs.hooks import RunningHook, local_hook_step, local_variables, unended_attempt
 from orchestrator.engine.hooks import RunLocalHook
@@ -27,10 +34,16 @@ def local_hook_runner(plan: Plan, directory: Path, attempt: str, clock: Clock) -
     """``directory`` is the run's on the laptop. It gets each hook's output, under the names of step and attempt."""
 
     async def run(hook: LocalHook, step: str) -> ActionOutcome:
+        try:
+            save_plan(plan, directory)  # a hook that loops over a missing plan would succeed
+        except OSError as error:
+            detail = f"it was not started: cannot write its plan in {directory}: {error.strerror}"
+            return ActionOutcome(ActionResult.FAILED, NOT_STARTED_EXIT_CODE, detail=detail)
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("ORCHESTRATOR_")}
         env = inherited | local_variables(plan, hook, str(directory))
         name = directory / f"{step}-{attempt}"
-        outcome = await run_local_command(supervised(hook.argv, name), env, hook.timeout_s, Path(f"{name}.log"), clock)
+        argv = supervised(hook.argv, name)
+        outcome = await run_local_command(argv, env, hook.timeout_s, Path(f"{name}.log"), clock, TIMEOUT_SIGNALS)
         if process := find_hook_process(name):
             return replace(outcome, exit_code=None, log="", detail=RunningHook(hook.argv, process).description)
         return outcome

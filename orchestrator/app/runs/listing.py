@@ -1,4 +1,4 @@
-"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes nothing."""
+"""Read what the masters know about the open run and past runs, for `status` and `runs`. This changes no host."""
 
 import asyncio
 from asyncio import CancelledError, gather
@@ -19,6 +19,7 @@ from orchestrator.app.runs.history import (
 )
 from orchestrator.app.runs.hooks import find_running_hook, with_unseen_success
 from orchestrator.app.runs.outage import down_in_cluster, down_in_run
+from orchestrator.app.runs.run_journal import save_plan
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import local_run_directory
 from orchestrator.app.session.optional import Unavailable, optional
@@ -40,6 +41,7 @@ from orchestrator.core.report.runs.status import (
     with_unknown_hooks,
 )
 from orchestrator.core.runs import past
+from orchestrator.core.runs.hooks import local_hook_step, unrepeatable_hooks
 from orchestrator.core.runs.late import late_masters, next_phase
 from orchestrator.core.runs.markers import RecordsByHost, had_plan, has_phase_started
 from orchestrator.core.runs.order import after_predecessors
@@ -99,8 +101,14 @@ def with_hook_choices(summary: StatusSummary, cluster: Cluster, plan: Plan, stat
         return summary
     if hook := find_running_hook(plan, state):
         return with_running_hook(summary, plan, hook)
-    directory = str(local_run_directory(plan.inventory.cluster, plan.run))
-    return with_unknown_hooks(summary, with_current_hook(plan, cluster.inventory), state.records, directory)
+    directory = local_run_directory(plan.inventory.cluster, plan.run)
+    current = with_current_hook(plan, cluster.inventory)
+    if local_hook_step(current) in unrepeatable_hooks(current, state.records):
+        try:
+            save_plan(plan, directory)  # another laptop may have started the run
+        except OSError as error:
+            cluster.reporter.note(f"warning: cannot write the plan for the hook in {directory}: {error.strerror}")
+    return with_unknown_hooks(summary, current, state.records, str(directory))
 
 
 async def parked_in_run(cluster: Cluster, state: RunState, plan: Plan) -> tuple[StillParked, ...]:

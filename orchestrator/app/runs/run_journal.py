@@ -68,7 +68,7 @@ class RunJournal:
         plan = self._plan
         file = open_journal(plan.inventory.cluster, plan.run, self._cluster.clock)
         try:
-            _save_plan(plan, file.directory)
+            save_plan(plan, file.directory)
         except OSError:
             file.close()
             raise
@@ -114,7 +114,9 @@ def _disruptive_phases(plan: Plan) -> set[PhaseName]:
     return set()
 
 
-def _save_plan(plan: Plan, directory: Path) -> None:
+def save_plan(plan: Plan, directory: Path) -> None:
+    """Write the plan into the run's directory on the laptop, where a hook reads it. Raises OSError."""
+    directory.mkdir(mode=0o700, parents=True, exist_ok=True)
     _save(directory / "plan.json", plan.saved_text)
     if plan.may_be_packed and isinstance(plan.inventory.policies.volumes, VolumesHook):
         _save(directory / WHOLE_PLAN_FILE, plan.whole_text)
@@ -124,5 +126,7 @@ def _save(path: Path, content: bytes) -> None:
     """Keep an earlier attempt's equal file. A hook reads it, and a full disk might not take it again."""
     if is_file(path) and path.read_bytes() == content:
         return
-    with create_private_file(path) as file:
+    part = path.with_suffix(".part")  # a hook must never find half a plan
+    with create_private_file(part) as file:
         file.write(content)
+    part.replace(path)

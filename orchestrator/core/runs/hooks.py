@@ -135,7 +135,10 @@ def suggest_hooks_then_resume(plan: Plan, steps: Sequence[Step], directory: str)
     calls = []
     for step in steps:
         if isinstance(step.act, LocalHook):
-            program, *words = command_line(step.act.argv, local_variables(plan, step.act, directory))
+            variables = local_variables(plan, step.act, directory)
+            # A hook that loops over a missing or empty plan would succeed. Unlike `test`, grep names a missing file.
+            calls.append(suggest_external("grep", "-q", ".", variables[PLAN_PATH_ENV]))
+            program, *words = command_line(step.act.argv, variables)
             calls.append(replace(suggest_external(program), commands=(shell_line(words),)))
         elif isinstance(step.act, Hook):
             call = suggest_on_host(step.host, [shell_line(plan.command(step.act).argv)], plan.inventory)

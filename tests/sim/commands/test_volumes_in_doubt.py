@@ -3,6 +3,7 @@
 import asyncio
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -39,7 +40,7 @@ class LaptopHooks:
         site.patch.setattr(hook_process, "_is_unlocked", lambda _: not self.is_hanging)
         site.patch.setattr(checking.shutil, "which", lambda name: name)
 
-    async def _run(self, argv, env, timeout_s, log, clock):
+    async def _run(self, argv, env, timeout_s, log, clock, timeout_signals):
         _, _, _, name, program, *_ = argv
         Path(f"{name}.pid").write_text(f"{PID - 1} {PID}\n")
         self.started.append(program)
@@ -133,7 +134,7 @@ def test_commands_go_on_once_the_hook_has_ended():
     async def story(site):
         processes = await leave_hook_running(site)
         processes.is_hanging = False
-        assert [offer[0] for offer in await offers(site)] == ["env", "resume", "abort"]
+        assert [offer[0] for offer in await offers(site)] == ["grep", "resume", "abort"]
         assert ("resume",) not in await offers(site)
         assert (await go_on(site, "abort")).error is None
 
@@ -167,6 +168,38 @@ def test_inventorys_limits_apply_after_a_timeout(is_other_laptop):
         assert (await site.resume()).error is None
         assert processes.timeouts_s == [600, 7200]
         assert any("the inventory apply: timeout_s: 7200, rerunnable: true" in note for note in site.notes)
+
+    simulate(story, volumes=ON_LAPTOP)
+
+
+def test_status_on_another_laptop_writes_the_plan_that_the_hook_reads():
+    async def story(site):
+        LaptopHooks(site)
+        await site.back_up()
+        with pytest.raises(HaltedError) as error:
+            await site.restore()
+        original = Path(error.value.next_step.arguments[-1])
+        site._use_new_laptop()
+
+        guard = (await site.status()).summary.choices[0].step
+        copy = Path(guard.arguments[-1])
+        assert f"ORCHESTRATOR_FACTS={copy} " in guard.then[0].commands[0]
+        assert copy != original
+        assert copy.read_bytes() == original.read_bytes()
+
+    simulate(story, volumes=ON_LAPTOP)
+
+
+def test_hook_does_not_start_without_its_plan():
+    async def story(site):
+        processes = LaptopHooks(site)
+        await site.back_up()
+        with site.patch.context() as full_disk:
+            full_disk.setattr(hooks, "save_plan", Mock(side_effect=OSError(28, "No space left on device")))
+            with pytest.raises(HaltedError, match="cannot write its plan") as error:
+                await site.restore()
+        assert not processes.started
+        assert error.value.next_step.command == "resume"
 
     simulate(story, volumes=ON_LAPTOP)
 

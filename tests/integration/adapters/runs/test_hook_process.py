@@ -11,7 +11,17 @@ from pathlib import Path
 
 import pytest
 
-from orchestrator.adapters.runs.hook_process import find_hook_process, has_succeeded, recorded_hooks, supervised
+from orchestrator.adapters.clock import SystemClock
+from orchestrator.adapters.runs import local_command
+from orchestrator.adapters.runs.hook_process import (
+    TIMEOUT_SIGNALS,
+    find_hook_process,
+    group_exists,
+    has_succeeded,
+    recorded_hooks,
+    supervised,
+)
+from tests.support.watching import wait_until
 
 
 @pytest.fixture
@@ -22,19 +32,22 @@ def start(tmp_path):
 
     def start(script):
         argv = supervised(("sh", "-c", script), name)
-        started.append(subprocess.Popen(argv, stdout=subprocess.PIPE, text=True, start_new_session=True))
-        return name, started[0], int(started[0].stdout.readline())
+        supervisor = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True, start_new_session=True)
+        pid = int(supervisor.stdout.readline())
+        started.append((supervisor, pid))
+        return name, supervisor, pid
 
     yield start
-    with started[0], suppress(ProcessLookupError):
-        os.killpg(started[0].pid, signal.SIGKILL)
+    for supervisor, pid in started:
+        with supervisor, suppress(ProcessLookupError):
+            os.killpg(pid, signal.SIGKILL)
 
 
 def test_running_hook_is_named_by_its_own_process(start):
     name, supervisor, pid = start("echo $$; exec sleep 60")
     assert recorded_hooks(name.parent) == [name]
     process = find_hook_process(name)
-    assert (process.group, process.pid) == (supervisor.pid, pid)
+    assert (process.group, process.pid) == (pid, pid)
     os.kill(pid, signal.SIGTERM)
     assert supervisor.wait() == 128 + signal.SIGTERM
     assert find_hook_process(name) is None
@@ -43,7 +56,7 @@ def test_running_hook_is_named_by_its_own_process(start):
 
 @pytest.mark.parametrize("status", [0, 3])
 def test_daemon_of_a_finished_hook_does_not_count(start, status):
-    name, supervisor, _ = start(f"sleep 60 & echo $!; exit {status}")
+    name, supervisor, _ = start(f"sleep 60 & echo $$; exit {status}")
     assert supervisor.wait() == status
     assert find_hook_process(name) is None
     assert has_succeeded(name) is (status == 0)
@@ -54,16 +67,16 @@ def test_whatever_survives_a_kill_counts(start, victim):
     name, supervisor, pid = start("sleep 60 & echo $$; wait")
     os.kill(pid if victim == "hook" else supervisor.pid, signal.SIGKILL)
     supervisor.wait()
-    assert find_hook_process(name).group == supervisor.pid
+    assert find_hook_process(name).group == pid
 
 
 def test_other_program_with_the_id_of_a_killed_hook_does_not_count(start):
     name, supervisor, _ = start("echo $$; exec sleep 60")
-    os.killpg(supervisor.pid, signal.SIGTERM)  # as a timeout does
+    os.killpg(supervisor.pid, TIMEOUT_SIGNALS[0])  # as a timeout does
     supervisor.wait()
     record = Path(f"{name}.pid")
     with record.open() as file:
-        fcntl.flock(file, fcntl.LOCK_SH)  # waits until the watcher has seen the group end
+        fcntl.flock(file, fcntl.LOCK_SH)  # waits until the supervisor has seen the group end
     record.write_text(f"{os.getpgrp()} {os.getpid()}\n")
     assert find_hook_process(name) is None
 
@@ -73,7 +86,7 @@ def test_child_that_has_closed_its_descriptors_counts(start):
     name, supervisor, pid = start(f"{shlex.join((sys.executable, '-Sc', child))} & wait")
     os.kill(pid, signal.SIGKILL)
     supervisor.wait()
-    assert find_hook_process(name).group == supervisor.pid
+    assert find_hook_process(name).group == pid
 
 
 def test_hook_inherits_variables_whose_names_are_not_identifiers(tmp_path):
@@ -84,3 +97,56 @@ def test_hook_inherits_variables_whose_names_are_not_identifiers(tmp_path):
 def test_missing_hook_fails_as_in_a_shell(tmp_path):
     result = subprocess.run(supervised(("/absent",), tmp_path / "hook"), capture_output=True, start_new_session=True)
     assert (result.returncode, result.stderr) == (127, b"cannot start /absent: No such file or directory\n")
+
+
+@pytest.mark.parametrize("kill", ["kill 0", "kill -- -$$"])
+@pytest.mark.parametrize("status", [0, 3])
+def test_hook_may_signal_its_own_group(start, kill, status):
+    script = f"""trap 'trap "" TERM; {kill}' EXIT; sleep 60 & echo $$; exit {status}"""
+    name, supervisor, pid = start(f"exec bash -c {shlex.quote(script)}")
+    assert supervisor.wait() == status
+    assert has_succeeded(name) is (status == 0)
+    wait_until(lambda: not group_exists(pid))
+
+
+@pytest.mark.parametrize("trap", [":", "trap 'exit 0' TERM", "trap '' TERM"])
+async def test_timeout_ends_the_whole_hook_and_is_no_success(trap, tmp_path, monkeypatch):
+    name = tmp_path / "hook"
+    log = tmp_path / "log"
+    clock = SystemClock()
+    monotonic = clock.monotonic
+    monkeypatch.setattr(local_command, "_KILL_AFTER_S", 500)
+    monkeypatch.setattr(clock, "monotonic", lambda: 1000 * monotonic() if log.read_text() else 0)
+    argv = supervised(("sh", "-c", f"{trap}; sleep 60 & echo $$; wait"), name)
+
+    outcome = await local_command.run_local_command(argv, os.environ, 1, log, clock, TIMEOUT_SIGNALS)
+
+    assert outcome.exit_code == 124
+    wait_until(lambda: Path(f"{name}.exit").exists() and not group_exists(int(log.read_text())))
+    assert not has_succeeded(name)
+    assert find_hook_process(name) is None
+
+
+def test_orphans_of_a_hook_are_left_to_the_supervisor(start):
+    _, supervisor, pid = start("(sleep 60 & echo $$ $!) | { read hook orphan; echo $hook; echo $orphan; }; sleep 60")
+    stat = Path(f"/proc/{int(supervisor.stdout.readline())}/stat")
+    reaper = Path(f"/proc/{pid}/stat").read_text().split()[3]
+    wait_until(lambda: stat.read_text().split()[3] == reaper)
+    os.killpg(supervisor.pid, TIMEOUT_SIGNALS[0])
+    wait_until(lambda: not stat.exists())
+
+
+def test_zombie_does_not_count():
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, process_group=0) as process:
+        assert group_exists(process.pid)
+        process.kill()
+        os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT)
+        assert not group_exists(process.pid)
+
+
+@pytest.mark.parametrize("content", [b"", b"\0\0", b"\0\0\0\n", b"0\0", b"1", b"ok\n", b"\xff\n"])
+def test_damaged_exit_file_is_unknown(start, content):
+    name, _, pid = start("echo $$; exec sleep 60")
+    Path(f"{name}.exit").write_bytes(content)
+    assert not has_succeeded(name)
+    assert find_hook_process(name).pid == pid
