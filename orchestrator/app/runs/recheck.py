@@ -1,6 +1,6 @@
 """Check that what the operator has confirmed is still true. `core.checks.stale_plan` has the rules.
 
-The query runs beside the phases that prepare the run, and is repeated only if its response has become too old. So it
+The query runs beside the phases that prepare the run, and is repeated only while its response is too old. So it
 adds no time to a short run, and one round trip to a long one.
 """
 
@@ -13,6 +13,7 @@ from orchestrator.core.checks.stale_plan import (
     describe_other_data,
     describe_other_runs,
     find_returned_quorum,
+    is_fresh,
     may_have_regained_quorum,
 )
 from orchestrator.core.hosts.current_data import CurrentData, parse_current_data
@@ -32,10 +33,12 @@ from orchestrator.core.plans.withdrawal import can_withdraw, withdrawal_actions
 from orchestrator.core.runs.choices import absent_hosts, restore_choices
 from orchestrator.core.runs.progress import suggest_resume
 from orchestrator.core.runs.unresumable import explain_fallback, fallback_command
-from orchestrator.core.text import group_reasons, join_names, one_per_line, with_advice
+from orchestrator.core.text import format_duration, group_reasons, join_names, one_per_line, with_advice
 from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
 from orchestrator.core.times import to_unix_time
 from orchestrator.errors import HaltedError, NextStep, NotConfirmedError, Task, suggest_command
+
+_MAX_TRIES = 4
 
 
 class StalePlanError(NotConfirmedError):
@@ -46,11 +49,17 @@ class StalePlanError(NotConfirmedError):
 
 @dataclass(frozen=True, slots=True)
 class _Reading:
-    """``failures`` has the reason for each host that did not respond."""
+    """What the hosts have reported.
+
+    Attributes:
+        failures: The reason for each host that did not respond.
+        members: The masters' full facts, if a quorum may have returned.
+    """
 
     began_s: float
     current: Mapping[str, CurrentData]
     failures: Mapping[str, str]
+    members: Mapping[str, HostFacts]
 
 
 @dataclass(slots=True)
@@ -62,36 +71,64 @@ class RunRecheck:
     attempt: str
     overrides: frozenset[str]
     _reading: asyncio.Task[_Reading] | None = field(default=None, init=False)
+    _durations_s: list[float] = field(default_factory=list, init=False)
+    _has_accepted_quorum: bool = field(default=False, init=False)
 
     async def begin(self) -> None:
         self._reading = asyncio.ensure_future(self._read())
         # After a prompt, nobody should wait for an upload only to learn that the plan was stale before it.
         has_waited = self.cluster.clock.time() - to_unix_time(self.plan.made_at_utc) > MAX_QUERY_SKEW_S
         if has_waited and self.plan.estimate.upload_bytes:
-            await self._evaluate(await self._reading)
+            self._evaluate(await self._reading)
 
     async def finish(self) -> None:
         reading = await self._reading if self._reading else None
-        if reading is None or self.cluster.clock.steady_time() - reading.began_s > MAX_QUERY_SKEW_S:
-            reading = await self._read()
-        if reading.failures:
-            text = one_per_line("cannot check that the plan is still safe", group_reasons(reading.failures))
-            raise HaltedError(with_advice(text, "nothing was stopped"), suggest_resume(self.plan.run))
-        if serving := await self._evaluate(reading):
-            await self._accept_quorum(serving)
+        for number in range(_MAX_TRIES):
+            if number:
+                self.cluster.reporter.note("the responses to the last check are too old: checking again")
+            if reading is None or not self._is_fresh(reading):
+                reading = await self._read()
+            if reading.failures:
+                raise self._halt(group_reasons(reading.failures))
+            if serving := self._evaluate(reading):
+                await self._accept_quorum(serving)
+            if self._is_fresh(reading):
+                return
+        slowest = format_duration(max(self._durations_s))
+        raise self._halt([f"the masters' responses were too old {_MAX_TRIES} times; they took up to {slowest}"])
 
     def cancel(self) -> None:
         if self._reading:
             self._reading.cancel()
 
+    def _is_fresh(self, reading: _Reading) -> bool:
+        earlier_s = self._durations_s[:-1]  # the last one is this reading's own
+        return is_fresh(self.cluster.clock.steady_time() - reading.began_s, earlier_s)
+
+    def _halt(self, reasons: list[str]) -> HaltedError:
+        text = one_per_line("cannot check that the plan is still safe", reasons)
+        return HaltedError(with_advice(text, "nothing was stopped"), suggest_resume(self.plan.run))
+
     async def _read(self) -> _Reading:
         cluster = self.cluster
         began_s = cluster.clock.steady_time()
+        current, failures = await self._query_current_data()
+        members: Mapping[str, HostFacts] = {}
+        if not failures and not self._has_accepted_quorum and may_have_regained_quorum(self.plan, current):
+            observation = await cluster.observe(self.plan.masters, all_must_answer=False, afresh=True)
+            failures = observation.reasons
+            members = {} if failures else observation.facts_by_host
+        self._durations_s.append(cluster.clock.steady_time() - began_s)
+        return _Reading(began_s, current, failures, members)
+
+    async def _query_current_data(self) -> tuple[dict[str, CurrentData], dict[str, str]]:
+        """Return the data of the hosts that respond, and the reason for each of the others."""
+        cluster = self.cluster
         queries = recheck_queries(self.plan)
         if not queries:
             observation = await cluster.observe(self.plan.masters, all_must_answer=False, afresh=True)
             observed = {host: CurrentData.of(facts) for host, facts in observation.facts_by_host.items()}
-            return _Reading(began_s, observed, observation.reasons)
+            return observed, observation.reasons
         calls = (cluster.connections.query(query.host, self.plan.command(query.call)) for query in queries)
         current = {}
         failures = {}
@@ -100,26 +137,20 @@ class RunRecheck:
                 current[query.host] = parse_current_data(parse_facts(output.text))
             else:
                 failures[query.host] = output.reason
-        return _Reading(began_s, current, failures)
+        return current, failures
 
-    async def _evaluate(self, reading: _Reading) -> Mapping[str, HostFacts]:
+    def _evaluate(self, reading: _Reading) -> Mapping[str, HostFacts]:
         """Raise StalePlanError, or return the members of a quorum that has returned and that the operator accepts."""
         plan = self.plan
         if runs := describe_other_runs(plan, reading.current):
             raise StalePlanError(f"since the plan was made, {'; '.join(runs)}", suggest_command("check"))
-        serving: Mapping[str, HostFacts] = {}
-        if may_have_regained_quorum(plan, reading.current):
-            serving = await self._examine_quorum()
+        serving = self._evaluate_quorum(reading.members) if reading.members else {}
         if changes := list(describe_other_data(plan, reading.current)):
             raise StalePlanError(f"since the plan was made, {'; '.join(changes)}", _plan_again(plan))
         return serving
 
-    async def _examine_quorum(self) -> Mapping[str, HostFacts]:
-        observation = await self.cluster.observe(self.plan.masters, all_must_answer=False, afresh=True)
-        if observation.unreachable:
-            text = one_per_line("cannot check whether a quorum has returned", group_reasons(observation.reasons))
-            raise HaltedError(with_advice(text, "nothing was stopped"), suggest_resume(self.plan.run))
-        membership = Membership(self.plan.inventory, observation.facts_by_host)
+    def _evaluate_quorum(self, members: Mapping[str, HostFacts]) -> Mapping[str, HostFacts]:
+        membership = Membership(self.plan.inventory, members)
         finding = find_returned_quorum(membership)
         if finding is None or apply_overrides(finding, self.overrides).severity is not Severity.BLOCK:
             return membership.serving
@@ -128,6 +159,7 @@ class RunRecheck:
         raise StalePlanError(message, suggest_command("check"))
 
     async def _accept_quorum(self, serving: Mapping[str, HostFacts]) -> None:
+        self._has_accepted_quorum = True
         note = self.cluster.reporter.note
         note("warning: etcd has a quorum again; the restore deletes its newer writes, and does not protect them")
         masters = []

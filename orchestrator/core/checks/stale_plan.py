@@ -18,7 +18,7 @@ Ordinary writes never count, and neither do members that come and go below a quo
 not a change.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.bump import MAX_PLAUSIBLE_REVISION
@@ -33,7 +33,9 @@ from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.text import join_names, printable
+from orchestrator.core.timeouts import MAX_QUERY_SKEW_S
 
+_JITTER_FACTOR = 1.5
 # A restore that was aborted has changed nothing, so a restore counts only once its members are verified.
 _REPLACES_DATA = {StepName.API_PROVEN: "replaced etcd's data", StepName.COMMIT_SWAP: "replaced etcd's data"}
 _REPLACES_FILES = dict.fromkeys((StepName.COMMIT_FILES, StepName.COMMIT_OLD_FILES), "replaced the masters' files")
@@ -49,6 +51,16 @@ _DANGEROUS_STEPS: dict[PlanKind, Mapping[StepName, str]] = {
     PlanKind.FINISH: _REPLACES_DATA,
     PlanKind.ABORT: _REPLACES_DATA | _REPLACES_FILES | _DELETES_OLD_DATA,  # the rollback of a put-back
 }
+
+
+def is_fresh(age_s: float, earlier_durations_s: Sequence[float]) -> bool:
+    """Return whether a reading still counts, ``age_s`` after it was requested.
+
+    A response that a dropped link has held up looks like that of a slow master. So slowness is allowed for only once
+    two earlier readings have shown it, and only as far as the fastest of them has.
+    """
+    usual_s = min(earlier_durations_s) if len(earlier_durations_s) > 1 else 0
+    return age_s <= MAX_QUERY_SKEW_S + _JITTER_FACTOR * usual_s
 
 
 def describe_other_runs(plan: Plan, current: Mapping[str, CurrentData]) -> list[str]:

@@ -13,7 +13,7 @@ from orchestrator.app.runs.listing import list_runs, read_status
 from orchestrator.app.session import confirm, plan_header
 from orchestrator.app.stored_runs.resume import ResumeRequest, resume
 from orchestrator.core.model.check_name import Check
-from orchestrator.errors import LockedError, NotConfirmedError
+from orchestrator.errors import HaltedError, LockedError, NotConfirmedError
 from tests.sim.commands.site import simulate
 from tests.sim.history import OLD
 from tests.sim.host import DB, STATE
@@ -369,6 +369,58 @@ def test_run_that_has_stopped_something_is_never_checked(command):
             await site.restore()
         site.patch.setattr(recheck, "describe_other_runs", lambda *_: pytest.fail("the run was checked"))
         assert (await (site.resume() if command == "resume" else site.undo("abort"))).error is None
+
+    simulate(story)
+
+
+def delay_responses(site, delays_s, event=None):
+    """Hold up master-1's responses to the last check. The last delay repeats, and ``event`` happens in its first."""
+    query = SimRemote.query
+    remaining_s = list(delays_s)
+    events = [event] if event else []
+
+    async def slow_query(remote, command):
+        output = await query(remote, command)
+        if command.argv[0] == "observe/recheck.sh" and remote.name == "master-1":
+            if len(remaining_s) == 1 and events:
+                await events.pop()(site)
+            await asyncio.sleep(remaining_s.pop(0) if len(remaining_s) > 1 else remaining_s[0])
+        return output
+
+    site.patch.setattr(SimRemote, "query", slow_query)
+
+
+@pytest.mark.parametrize("earlier_delays_s", [(), (30,), (90,), (30, 6), (8, 8), (6, 90, 90)])
+def test_response_that_was_held_up_does_not_count(earlier_delays_s):
+    async def story(site):
+        await site.back_up()
+        await lose_quorum(site)
+        site.confirm = site.world.inventory.cluster
+        delay_responses(site, (*earlier_delays_s, 0), recover)
+        await assert_stale(site, restore_plainly(site), "etcd has recovered")
+
+    simulate(story, masters=3)
+
+
+@pytest.mark.parametrize("delays_s", [(6,), (40,), (20, 25, 30), (90, 7)])
+def test_master_that_is_always_slow_is_restored(delays_s):
+    async def story(site):
+        await site.back_up()
+        await lose_quorum(site)
+        delay_responses(site, delays_s)
+        assert (await restore_plainly(site)).error is None
+
+    simulate(story)
+
+
+def test_run_halts_with_nothing_stopped_if_no_response_is_fresh():
+    async def story(site):
+        await site.back_up()
+        delay_responses(site, (6, 50, 50, 50, 50, 0))
+        with pytest.raises(HaltedError, match=r"(?s)too old.*nothing was stopped") as error:
+            await site.restore()
+        assert site.world.api_ready(site.world.masters[0])
+        assert (await site.resume(*error.value.next_step.arguments)).error is None
 
     simulate(story)
 
