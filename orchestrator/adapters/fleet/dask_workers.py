@@ -7,7 +7,9 @@ data.
 
 import asyncio
 import io
+import os
 import pickle
+import secrets
 import subprocess
 import sys
 from collections.abc import Callable
@@ -138,8 +140,37 @@ def _tls_settings(address: str) -> distributed.Security:
     raise UsageError(f"no certificate for {address}: set {variables}")
 
 
-_idle_processes: list[subprocess.Popen[str]] = []
-"""The processes on a worker's machine that are waiting for a task. They exit when the worker does."""
+class _TaskProcess:
+    """A process on a worker's machine that runs one task after another. It exits when the worker does.
+
+    It answers through a pipe of its own, because any library or program that it uses may write to standard output.
+    """
+
+    def __init__(self, module: str) -> None:
+        reading, writing = os.pipe()
+        self._answers = os.fdopen(reading, encoding="utf-8")
+        try:
+            argv = [sys.executable, "-m", module, str(writing)]
+            self._process = subprocess.Popen(argv, stdin=subprocess.PIPE, encoding="utf-8", pass_fds=[writing])
+        finally:
+            os.close(writing)
+
+    def run(self, task: str) -> str:
+        """Return the task's result. Raises RuntimeError, after which the process is gone."""
+        task_id = secrets.token_hex(8)
+        print(task_id, task, file=self._process.stdin, flush=True)
+        answer_id, _, result = self._answers.readline().partition(" ")
+        if answer_id != task_id:
+            raise RuntimeError(f"the process gave no answer to its task, and exited with code {self.close()}")
+        return result
+
+    def close(self) -> int:
+        with self._answers, self._process:
+            self._process.terminate()
+        return self._process.returncode
+
+
+_idle_processes: list[_TaskProcess] = []
 
 
 def _do_here(module: str, task: str) -> str:
@@ -150,16 +181,8 @@ def _do_here(module: str, task: str) -> str:
     try:
         process = _idle_processes.pop()
     except IndexError:
-        process = subprocess.Popen(
-            [sys.executable, "-m", module], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        )
-    assert process.stdin
-    assert process.stdout
-    process.stdin.write(f"{task}\n")
-    process.stdin.flush()
-    result = process.stdout.readline()
-    if not result:
-        raise RuntimeError(f"{module} exited with code {process.wait()}")
+        process = _TaskProcess(module)
+    result = process.run(task)
     _idle_processes.append(process)
     return result
 

@@ -185,6 +185,8 @@ async def dispatch_task(executor: Executor, task: ClusterTask, limit_s: float) -
     try:
         require_utf8_name(task.inventory)
         result = ClusterResult.model_validate_json(await executor.run_task(task.model_dump_json(), limit_s, task.zone))
+        if result.inventory != task.inventory:  # a worker of an earlier release can mix up its answers
+            raise ValueError(result.inventory)  # noqa: TRY301
         # A command that another machine has supplied is not trusted, so it is never suggested to the operator.
         return result if executor.is_local else replace(result, next="")
     except UsageError as refusal:

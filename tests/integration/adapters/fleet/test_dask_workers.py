@@ -1,9 +1,10 @@
-"""Objects pickled by a scheduler or a worker are never loaded."""
+"""Objects pickled by a scheduler or a worker are never loaded, and each task gets its own answer."""
 
 import asyncio
 import os
 import pickle
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import distributed
@@ -12,7 +13,15 @@ from distributed.protocol import dumps, loads, to_serialize
 from distributed.protocol import pickle as of_dask
 from distributed.protocol.serialize import ToPickle
 
-from orchestrator.adapters.fleet.dask_workers import EventlessClient, restrict_unpickling, restricted_loads
+from orchestrator.adapters.fleet.dask_workers import (
+    EventlessClient,
+    _TaskProcess,
+    restrict_unpickling,
+    restricted_loads,
+)
+from orchestrator.app.fleet.task import ClusterTask
+from orchestrator.core.inventory.fleet import BackupPolicy
+from orchestrator.core.report.fleet import ClusterResult
 
 
 class Trap:
@@ -59,3 +68,21 @@ def test_client_has_no_event_handlers_and_refuses_a_result_type(
 
     asyncio.run(receive())
     assert list(tmp_path.iterdir()) == []
+
+
+def test_stray_output_is_no_answer(tmp_path, monkeypatch):
+    (tmp_path / "sitecustomize.py").write_text("print('a banner', flush=True)")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    with closing(_TaskProcess("orchestrator.app.fleet.worker")) as process:
+        for name in ("first.yml", "second.yml"):
+            task = ClusterTask(action="verify", inventory=str(tmp_path / name), policy=BackupPolicy(backups="none"))
+            answer = process.run(f"60 {task.model_dump_json()}")
+            assert ClusterResult.model_validate_json(answer).inventory == task.inventory
+
+
+@pytest.mark.parametrize("answer", [b"", b"0123456789abcdef {}\n"])
+def test_answer_without_the_id_of_its_task_is_refused(answer, tmp_path, monkeypatch):
+    (tmp_path / "confused.py").write_text(f"import os, sys; input(); os.write(int(sys.argv[1]), {answer!r})")
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(RuntimeError, match="no answer to its task"):
+        _TaskProcess("confused").run("task")
