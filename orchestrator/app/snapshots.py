@@ -41,7 +41,7 @@ class SnapshotRequest:
         typed: str,
         identity: Path | None,
         at: str = "",
-        wal: Sequence[Path] | None = None,
+        wal: Sequence[str] | None = None,
         *,
         namespaces: Sequence[str] = (),
         overrides: Collection[str] | None = None,

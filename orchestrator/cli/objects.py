@@ -94,7 +94,7 @@ def get(
     export(run_command(browse.get_objects, request, session), session)
 
 
-def _source(file: str, identity: Path | None, at: str, wal: list[Path] | None, namespace: str) -> SnapshotRequest:
+def _source(file: str, identity: Path | None, at: str, wal: list[str] | None, namespace: str) -> SnapshotRequest:
     # A copied database is accepted as the base, just as it is without `--at`: these commands are read-only.
     return SnapshotRequest.parse(file, identity, at, wal, namespaces=[namespace], overrides=["unhashed"])
 

@@ -318,8 +318,10 @@ At = Annotated[
     ),
 ]
 Wal = Annotated[
-    list[Path] | None,
-    typer.Option("--wal", metavar="DIR", description="Read the WAL from this local directory instead of the masters."),
+    list[str] | None,
+    typer.Option(
+        "--wal", metavar=LOCATION, description="Read the WAL only from this directory or store, not from the masters."
+    ),
 ]
 
 

@@ -1,18 +1,21 @@
 """List the copy of a WAL archive, in a local directory, over SFTP or in an object store. This needs no key."""
 
+import posixpath
+import re
 from collections.abc import Collection
 from dataclasses import replace
 
 from orchestrator.adapters.stores.listing import MissingFileError, map_concurrently
 from orchestrator.core.backups.foreign import ListedFile
 from orchestrator.core.backups.wal_archive import ARCHIVE_DIRECTORY
+from orchestrator.core.backups.wal_pieces import PIECES_DIRECTORY, SERIES_PATTERN
 from orchestrator.core.replay.sources import list_segments
 from orchestrator.ports import ReadableDirectory
 
-PIECES_DIRECTORY = "pieces"
 
-
-async def list_wal_copy(backups: ReadableDirectory, series: Collection[str] | None = None) -> list[ListedFile]:
+async def list_wal_copy(
+    backups: ReadableDirectory, series: Collection[str] | None = None, archive: str = ARCHIVE_DIRECTORY
+) -> list[ListedFile]:
     """Return the files in `wal/` beside the backups, of all series or of these. Their names are relative to `wal/`.
 
     A year has 200,000 pieces, so only those are listed whose segment has no closed file, or is the last closed one.
@@ -21,13 +24,13 @@ async def list_wal_copy(backups: ReadableDirectory, series: Collection[str] | No
 
     async def directories_in(path: str) -> list[str]:
         try:
-            return await backups.list_subdirectories(f"{ARCHIVE_DIRECTORY}/{path}")
+            return await backups.list_subdirectories(posixpath.join(archive, path))
         except MissingFileError:
             return []
 
     async def files_in(path: str) -> list[ListedFile]:
         try:
-            files = await backups.list_files(f"{ARCHIVE_DIRECTORY}/{path}")
+            files = await backups.list_files(posixpath.join(archive, path))
         except MissingFileError:
             return []
         return [replace(file, name=f"{path}/{file.name}") for file in files]
@@ -40,7 +43,8 @@ async def list_wal_copy(backups: ReadableDirectory, series: Collection[str] | No
         pieces = await map_concurrently(files_in, [f"{PIECES_DIRECTORY}/{name}/{each}" for each in sorted(segments)])
         return [*files, *(piece for listing in pieces for piece in listing)]
 
-    names = {*await directories_in(""), *await directories_in(PIECES_DIRECTORY)} - {PIECES_DIRECTORY}
+    directories = [*await directories_in(""), *await directories_in(PIECES_DIRECTORY)]
+    names = {name for name in directories if re.fullmatch(SERIES_PATTERN, name)}
     if series is not None:
         names.intersection_update(series)
     return [*files for files in await map_concurrently(list_series, sorted(names))]

@@ -104,7 +104,7 @@ async def _with_actions(traces: Traces, session: Session) -> Traces:
 
 async def _read_actions(session: Session, now_s: float) -> list[Lead]:
     """Unlike `changes`, do not take a snapshot for the earlier values: the cluster is already in trouble."""
-    wal = await open_wal((), None, session.reporter, await session.cluster(needs=()))
+    wal = await open_wal((), None, session, await session.cluster(needs=()))
     for window_s in _ACTION_WINDOWS_S:
         async with infer_writes(wal, key_filter(), session.new_spool(), now_s - window_s) as writes:
             if actions := await asyncio.to_thread(_actions_in, writes, now_s):

@@ -4,7 +4,8 @@ from dataclasses import replace
 from pathlib import Path
 
 from orchestrator.app.diagnosis.member_files import read_wal
-from orchestrator.app.replay.snapshot import find_last_point
+from orchestrator.app.replay.copies import find_copy_beside
+from orchestrator.app.replay.snapshot import try_replay
 from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
@@ -90,5 +91,5 @@ async def _find_last_point(
     base = named
     if base is None or base.address != backup.address:
         base = await load_snapshot(SnapshotRequest.parse(backup.address, identity), session)
-    wal = await open_wal((), identity, session.reporter, await session.cluster(needs=()), base.address)
-    return await find_last_point(base, wal)
+    wal = await open_wal((), identity, session, await session.cluster(needs=()), base.address)
+    return (await try_replay(base, wal.with_copy(await find_copy_beside(base, session)))).at

@@ -36,7 +36,7 @@ from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, parse_key
 class LogRequest:
     """Where to read the writes. Without directories, the masters' WALs are read. A backup supplies earlier values."""
 
-    wal_directories: Sequence[Path] = ()
+    wal_directories: Sequence[str] = ()
     identity: Path | None = None
     backup: SnapshotRequest | None = None
 
@@ -76,7 +76,7 @@ class ChangeLog:
         named = await read_backup(request.backup, session) if request.backup and not choices else None
         address = str(next(iter(choices or ()), request.backup.typed)) if request.backup else ""
         cluster = None if request.wal_directories else await session.cluster(needs=())
-        wal = await open_wal(request.wal_directories, request.identity, session.reporter, cluster, address)
+        wal = await open_wal(request.wal_directories, request.identity, session, cluster, address)
         inferring = infer_writes(await with_ancestors(wal), key_filter(kinds), session.new_spool(), window)
         writes = await session.cleanup.enter_async_context(inferring)
         if writes.log.has_encrypted_values:

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from orchestrator.adapters.stores.spool import Spool
 from orchestrator.app.replay.changes import WalHistory, infer_history
@@ -16,6 +16,9 @@ from orchestrator.core.replay.state import concerns_deletion, find_deletion, fin
 from orchestrator.core.replay.timeline import RevisionClock
 from orchestrator.errors import RefusedError, suggest_command, suggest_point
 from orchestrator.kubernetes.fields import Decrypt
+
+_SEGMENTS_OF_COPY = 20
+"""How far back a copy is searched. It may have years of segments; these span ten days of a small cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +38,10 @@ class _Search:
 
 async def find_latest_time(point: AtRevision | BeforeDeletion, wal: WalAccess, spool: Spool) -> float | None:
     """Return a time by which the point had passed: infinity if that is unknown, and None if no WAL has the point."""
-    searches = await _search(point, wal.sources, wal, spool)
+    searches = await _search(point, wal.without_copy().sources, wal, spool)
+    if wal.found and not any(search.revision is not None for search in searches):
+        recent = [replace(source, segments=source.segments[-_SEGMENTS_OF_COPY:]) for source in wal.found.sources]
+        searches += await _search(point, recent, wal, spool)
     if searches and (revision := searches[-1].revision) is not None:
         return searches[-1].clock.time_after(revision) or math.inf
     return math.inf if isinstance(point, AtRevision) and any(search.blind_spot for search in searches) else None
@@ -60,7 +66,10 @@ async def require_newest_history(
     has_live_wal = any(source.kind is WalPlace.LIVE for source in wal.sources)
     if revision and wal.unread and not has_live_wal:
         raise _unsure_error(point, revision, wal.unread_note)
-    for search in await _search(point, later_copies(wal.sources, sequence.used, sequence.problems), wal, spool):
+    sources = list(wal.without_copy().sources)
+    if wal.found and sequence.used[-1].is_found:  # each master's series has a name of its own, even in one history
+        sources += [source for source in wal.found.sources if source.history_began_s > wal.found.taken_s]
+    for search in await _search(point, later_copies(sources, sequence.used, sequence.problems), wal, spool):
         seen_s = search.clock.first_time_s if search.revision is None else search.clock.time_at(search.revision)
         is_same_write = (search.revision, seen_s) == (revision, time_s)
         if seen_s and time_s and (is_same_write or (looks_live and seen_s < time_s)):

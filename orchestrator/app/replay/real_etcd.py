@@ -5,38 +5,47 @@ import gzip
 import mmap
 import os
 import shutil
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.rehearsal.etcd import EtcdBinaries, TemporaryEtcd, read_version_line
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool, create_private_file
+from orchestrator.app.replay.archived_etcd import find_archived_etcd, suggest_pull
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
+from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
 from orchestrator.core.checks.volume import WAL_BYTES
+from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.start_requirements import ArchivedEtcd
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
-from orchestrator.errors import OrchestratorError, UsageError
+from orchestrator.core.text import join_names, printable
+from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.bbolt import Database
 from orchestrator.etcd.legacy import needs_snapshot_for_hash
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_versions
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts
-from orchestrator.etcd.versions import minor_version
+from orchestrator.etcd.versions import format_version, minor_version
 
 _STEP = "backup.replay"
 _DATABASE, _WAL = "member/snap/db", f"member/wal/{WAL_FILE}"
 _POLL_S = 0.05
 _COMMIT_S = 1.0
 """The time for etcd to write the meta page that commits the pages on its disk."""
+
+
+class _NoBinaryError(SnapshotJobError):
+    """A master cannot provide an etcd binary."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,12 +63,14 @@ class RealEtcd:
     Attributes:
         upload: The operator's binary, if it cannot run on the laptop and must be uploaded to the master.
         remedy: The advice after a failure. Not every command has `--etcd`.
+        archived: The etcd of the lost masters, if the new ones are empty.
     """
 
     wal: WalAccess
     local: EtcdBinaries | None
     upload: Path | None = None
     remedy: str = "put another binary of the masters' etcd version on this laptop's PATH"
+    archived: ArchivedEtcd | None = None
 
     async def replay(self, base: ParsedSnapshot, requests: Iterable[bytes], spool: Spool) -> RealReplay:
         """Apply the requests to a copy of the snapshot. Raises OrchestratorError if no etcd finishes the replay."""
@@ -77,14 +88,38 @@ class RealEtcd:
 
     async def _replay_on_any_master(self, directory: Path) -> RealReplay:
         assert self.wal.cluster is not None
-        reasons = []
-        for facts in _masters(self.wal):
+        reasons = {}
+        lacking = {}
+        for facts in _masters(self.wal) or self.wal.facts_by_host.values():
             self.wal.reporter.note(f"confirming the replay with a temporary etcd on {facts.host}")
+            etcd = facts.member.config or self.archived or ArchivedEtcd()
             try:
-                return await _replay_on_master(self.wal.cluster, facts, directory, self.upload)
+                return await _replay_on_master(self.wal.cluster, facts, etcd, directory, self.upload)
             except (SnapshotJobError, ResponseError) as error:
-                reasons.append(f"{facts.host}: {error}")
-        raise SnapshotJobError("; ".join(reasons))
+                reasons[facts.host] = f"{facts.host}: {error}"
+                if isinstance(error, _NoBinaryError):
+                    lacking[facts.host] = facts
+        if self.archived and self.archived.image and lacking:
+            raise self._lacking_image_error(self.archived.image, lacking)
+        raise SnapshotJobError("; ".join(reasons.values()))
+
+    def _lacking_image_error(self, image: str, lacking: Mapping[str, HostFacts]) -> UsageError:
+        assert self.wal.cluster is not None
+        problem = f"no etcd can confirm the replay: {printable(image)} cannot be read on {join_names(list(lacking))}"
+        if pull := suggest_pull(image, lacking, self.wal.cluster.inventory):
+            return UsageError(f"{problem}; pull it, or {self.remedy}", replace(pull, then=(suggest_retry(),)))
+        return UsageError(f"{problem}; {self.remedy}")
+
+
+async def etcd_for_empty_masters(source: ReadableSnapshot, base: ParsedSnapshot, wal: WalAccess) -> RealEtcd:
+    """Use the etcd that the backup's secrets archive names. Raises UsageError if there is none."""
+    minor = minor_version(base.facts.cluster_version or "")
+    version = f"etcd {format_version(minor)}" if minor else "the backup's etcd version"
+    remedy = f"specify a binary of {version} with --etcd FILE"
+    archived = await find_archived_etcd(source, wal) if wal.facts_by_host else None
+    if archived is None:
+        raise UsageError(f"no etcd can confirm the replay: {remedy}")
+    return RealEtcd(wal, None, remedy=remedy, archived=archived)
 
 
 def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) -> RealEtcd | None:
@@ -97,7 +132,7 @@ def find_real_etcd(base: ParsedSnapshot, wal: WalAccess, binary: Path | None) ->
         try:
             return RealEtcd(wal, _describe_binary(str(binary.absolute())), remedy=remedy)
         except UsageError:
-            if not is_file(binary) or not _masters(wal):
+            if not is_file(binary) or not wal.facts_by_host:
                 raise
             return RealEtcd(wal, None, binary, remedy)
     with suppress(UsageError):
@@ -169,15 +204,17 @@ def _hash_of(facts: SnapshotFacts) -> HashKv:
 
 
 async def _replay_on_master(
-    cluster: Cluster, facts: HostFacts, directory: Path, local_binary: Path | None
+    cluster: Cluster, facts: HostFacts, etcd: EtcdConfig | ArchivedEtcd, directory: Path, local_binary: Path | None
 ) -> RealReplay:
-    assert facts.member.config is not None
     has_gzip = (await cluster.remotes[facts.host].query(Command(("sh", "-c", "command -v gzip")))).exit_code == 0
     files = [directory / _DATABASE, directory / _WAL]
     uploads = [await asyncio.to_thread(_compress, file) for file in files] if has_gzip else files
     size_bytes = sum(file.stat().st_size for file in {*files, *uploads}) + WAL_BYTES  # also room for etcd's binary
     async with remote_snapshot_job(cluster, facts, new_run_id(cluster.clock), size_bytes) as job:
-        binary = await job.stage_etcd(facts.member.config, facts.kubelet.runtime, local_binary)
+        try:
+            binary = await job.stage_etcd(etcd, facts.kubelet.runtime, local_binary)
+        except SnapshotJobError as error:
+            raise _NoBinaryError(str(error)) from error
         for upload, remote_name in zip(uploads, ("safety.db", "safety.db.wal"), strict=True):
             await job.upload(upload, remote_name)
         values = {

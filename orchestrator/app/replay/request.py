@@ -20,12 +20,12 @@ class ReplayRequest:
     """The moment that the operator wants, and where to get the WAL and a real etcd.
 
     Attributes:
-        wal_directories: Directories on the laptop. Without any, the WAL comes from the masters.
+        wal_directories: The values of `--wal`. Without any, the WAL comes from the masters, and from beside the base.
         etcd: An etcd binary for the confirmation.
     """
 
     point: Point
-    wal_directories: tuple[Path, ...] = ()
+    wal_directories: tuple[str, ...] = ()
     confirmation: Confirmation = Confirmation.SKIP
     etcd: Path | None = None
     allow_unhashed: bool = False

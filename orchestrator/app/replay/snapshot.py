@@ -1,7 +1,8 @@
 """Build a snapshot of any moment by replaying the WAL onto an older snapshot, which is called the base."""
 
 import asyncio
-from collections.abc import AsyncIterator
+import posixpath
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from copy import replace
 from dataclasses import dataclass
@@ -12,14 +13,16 @@ from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool, private_spool
 from orchestrator.app.replay.checks import check_replay
+from orchestrator.app.replay.copies import absolute_place, find_copy_beside, is_in_store
 from orchestrator.app.replay.histories import require_newest_history
-from orchestrator.app.replay.real_etcd import RealEtcd, find_real_etcd
+from orchestrator.app.replay.real_etcd import RealEtcd, etcd_for_empty_masters, find_real_etcd
 from orchestrator.app.replay.request import Confirmation, ReplayRequest
 from orchestrator.app.replay.wal import WalAccess, open_wal
-from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot, reading_progress
-from orchestrator.core.backups.catalog import read_backup_metadata
+from orchestrator.app.session.session import Session
+from orchestrator.core.backups.catalog import describe_stored_backup, read_backup_metadata
 from orchestrator.core.model.replay import CONFIRMED_TRANSACTION, UNCONFIRMED_TRANSACTION, ReplayCheck, ReplayFacts
+from orchestrator.core.replay.copies import may_be_mirror_pod, mirrored_images
 from orchestrator.core.replay.point import AtEnd, AtRevision, BeforeDeletion, describe_point
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
@@ -27,7 +30,7 @@ from orchestrator.core.replay.sources import WalPlace, WalSource
 from orchestrator.core.replay.state import ReplayPosition, locate, snapshot_buckets, too_new_base_error
 from orchestrator.core.replay.stopping import StopRule
 from orchestrator.core.text import format_utc
-from orchestrator.errors import RefusedError, UsageError
+from orchestrator.errors import RefusedError, suggest_point, suggest_retry
 from orchestrator.etcd.bbolt import CorruptError
 from orchestrator.etcd.history import ScratchFile
 from orchestrator.etcd.live import KeyConsumer
@@ -50,12 +53,14 @@ async def replay_snapshot(
     point = request.point
     if isinstance(point, AtRevision) and point.revision < base.facts.revision:
         raise too_new_base_error(point.revision, base.facts.revision)
-    real_etcd = _choose_real_etcd(base, wal, request)
+    real_etcd = await _choose_real_etcd(source, base, wal, request)
     stop = StopRule(point, may_repeat=not is_named)
     async with _replay_wal(source, base, wal, spool, stop, records_requests=bool(real_etcd)) as replayed:
         replay, sequence = replayed.replay, replayed.sequence
         if isinstance(point, BeforeDeletion) or (isinstance(point, AtRevision) and not is_named):
             await require_newest_history(point, replay, sequence, prefix, wal, spool)
+        if point == AtEnd() and _has_nothing_newer(source, wal, sequence):
+            raise _nothing_newer_error(source, base, request)
         position = locate(replay, point, prefix, replayed.stop_reason, wal.decrypt)
         written, _ = await write_replayed(source, replayed, position, request, real_etcd, wal, spool)
         return written
@@ -74,15 +79,52 @@ async def find_end(source: ReadableSnapshot, wal: WalAccess) -> tuple[int, WalSo
             return (revision, replayed.sequence.used[-1]) if revision > base.facts.revision else None
 
 
-async def find_last_point(source: ReadableSnapshot, wal: WalAccess) -> str | None:
-    """Return `end`, or the last revision before the replay ends early; None if that adds nothing to the base."""
+@dataclass(frozen=True, slots=True)
+class TrialReplay:
+    """How far a replay gets.
+
+    Attributes:
+        at: `end`, or the last revision before the replay ends early; None if that adds nothing to the base.
+        time_s: The time of that point, or 0 if it is unknown.
+        images: Those of the control plane's mirror pods that it has written.
+    """
+
+    at: str | None
+    time_s: float
+    stop_reason: str
+    used: Sequence[WalSource]
+    images: Sequence[str]
+
+
+async def try_replay(source: ReadableSnapshot, wal: WalAccess) -> TrialReplay:
     base, _ = await asyncio.to_thread(_open_base, source, QuietReporter(), allow_unhashed=True)
     with private_spool() as spool:
         async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
-            revision = replayed.replay.last_exact_revision
+            replay, used = replayed.replay, replayed.sequence.used
+            reason = "" if _has_nothing_newer(source, wal, replayed.sequence) else replayed.stop_reason
+            revision = replay.last_exact_revision
             if revision <= base.facts.revision:
-                return None
-            return str(revision) if replayed.stop_reason else "end"
+                return TrialReplay(None, 0, reason, used, ())
+            pods = replay.versions(may_be_mirror_pod)
+            images = mirrored_images(pod.value for pod in pods if pod.mod_revision > base.facts.revision)
+            at = str(revision) if reason else "end"
+            return TrialReplay(at, replay.clock.time_at(revision) or 0, reason, used, images)
+
+
+def _has_nothing_newer(source: ReadableSnapshot, wal: WalAccess, sequence: WalSequence) -> bool:
+    """Return whether there are only copies of archives, which are intact and all end before the base."""
+    if sequence.used or wal.unread or not (wal.found or wal.named):
+        return False
+    taken_s = describe_stored_backup(posixpath.basename(source.address), 0, source.metadata).taken_at_s
+    return all(
+        copy in sequence.unrelated and not copy.host and 0 < copy.history_began_s <= taken_s for copy in wal.sources
+    )
+
+
+def _nothing_newer_error(source: ReadableSnapshot, base: ParsedSnapshot, request: ReplayRequest) -> RefusedError:
+    is_restore = request.confirmation is Confirmation.REQUIRED
+    step = suggest_retry(at=None, wal=None) if is_restore else suggest_point(base.facts.revision)
+    return RefusedError(f"the copy of the WAL has nothing newer than {source.address}", step)
 
 
 async def write_replayed(
@@ -120,7 +162,7 @@ async def write_replayed(
         base_revision=base.facts.revision,
         point=describe_point(point),
         sources=tuple(dict.fromkeys(map(str, sequence.used))),
-        wal_directories=tuple(str(directory.absolute()) for directory in request.wal_directories),
+        wal_directories=tuple(map(absolute_place, request.wal_directories)),
         raft_index=position.raft_index,
         revision=position.revision,
         time_utc=_utc(replay.clock.time_at(position.revision)),
@@ -142,17 +184,18 @@ async def write_replayed(
     return written, parsed
 
 
-async def repeat_replay(
-    source: ReadableSnapshot, facts: ReplayFacts, identity: Path | None, spool: Spool, cluster: Cluster
-) -> Path:
+async def repeat_replay(source: ReadableSnapshot, facts: ReplayFacts, identity: Path | None, session: Session) -> Path:
     """Rebuild a plan's snapshot. The caller compares the sha256 with the plan's, so no second confirmation is needed.
 
-    The plan's WAL directories are on the laptop that made the plan. If none of them exists here, the masters' WALs are
-    used. Raises RefusedError if no WAL reaches the plan's point any more.
+    The plan's WAL directories may be on the laptop that made the plan. If none of them exists here, the WAL is found as
+    without `--wal`. Raises RefusedError if no WAL reaches the plan's point any more.
     """
-    directories = [Path(directory) for directory in facts.wal_directories if Path(directory).is_dir()]  # noqa: ASYNC240
-    wal = await open_wal(directories, identity, cluster.reporter, cluster, facts.base)
-    base, _ = _open_base(source, cluster.reporter, allow_unhashed=True)
+    places = [place for place in facts.wal_directories if is_in_store(place) or Path(place).is_dir()]  # noqa: ASYNC240
+    wal = await open_wal(places, identity, session, await session.cluster(), facts.base)
+    if not places:
+        wal = wal.with_copy(await find_copy_beside(source, session))
+    base, _ = _open_base(source, session.reporter, allow_unhashed=True)
+    spool = session.new_spool()
     path = spool.part_path("replayed")
     stop = StopRule(AtRevision(facts.revision), min_index=facts.raft_index)
     async with _replay_wal(source, base, wal, spool, stop, records_requests=False) as replayed:
@@ -207,7 +250,11 @@ async def _replay_wal(
             reasons.append(sequence.stop_reason)
             sources = [copy for copy in sources if copy not in sequence.used and copy not in sequence.problems]
             if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):
-                hint = "" if sequence.used else "`--wal DIR` can read a copy of the WAL or of the backup directory"
+                hint = (
+                    ""
+                    if sequence.used or wal.found
+                    else "`--wal DIR` can read a copy of the WAL or of the backup directory"
+                )
                 stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note, hint))))
                 yield ReplayedWal(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
                 return
@@ -222,13 +269,15 @@ def _start_replay(
         raise RefusedError(f"snapshot {source.address}: the file is corrupt: {error}") from error
 
 
-def _choose_real_etcd(base: ParsedSnapshot, wal: WalAccess, request: ReplayRequest) -> RealEtcd | None:
+async def _choose_real_etcd(
+    source: ReadableSnapshot, base: ParsedSnapshot, wal: WalAccess, request: ReplayRequest
+) -> RealEtcd | None:
     if request.confirmation is Confirmation.SKIP:
         return None
     real_etcd = find_real_etcd(base, wal, request.etcd)
-    if real_etcd is None and request.confirmation is Confirmation.REQUIRED:
-        raise UsageError("no etcd can confirm the replay: specify a binary that runs on this laptop with --etcd FILE")
-    return real_etcd
+    if real_etcd or request.confirmation is not Confirmation.REQUIRED:
+        return real_etcd
+    return await etcd_for_empty_masters(source, base, wal)
 
 
 def _write_and_read_back(

@@ -1,4 +1,4 @@
-"""Find the copies of the WAL on the masters or on the laptop, and read them one segment at a time.
+"""Find the copies of the WAL on the masters or elsewhere, and read them one segment at a time.
 
 A segment crosses the network compressed, and is held only in memory.
 """
@@ -6,11 +6,12 @@ A segment crosses the network compressed, and is held only in memory.
 import asyncio
 import posixpath
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import batched
 from pathlib import Path
 
-from orchestrator.adapters.replay.segments import find_local_sources, read_segment_file, unpack_piece, unpack_segment
+from orchestrator.adapters.replay.segments import read_segment_file, unpack_piece, unpack_segment
+from orchestrator.app.replay.copies import WalCopy, open_named_copy
 from orchestrator.app.replay.locations import wal_locations
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
@@ -35,7 +36,8 @@ from orchestrator.core.replay.sources import (
     parse_wal_listing,
 )
 from orchestrator.core.text import hosts_by_cause, printable
-from orchestrator.errors import MissingIdentityError, UsageError
+from orchestrator.engine.observe import Observation
+from orchestrator.errors import MissingIdentityError, OrchestratorError, UsageError, suggest_retry
 from orchestrator.etcd.wal import WalError
 from orchestrator.etcd.wal_reader import MAX_SEGMENT_BYTES, find_damage, without_growth
 from orchestrator.kubernetes.fields import Decrypt, without_keys
@@ -57,6 +59,8 @@ class WalAccess:
         decrypt: For values that are encrypted at rest.
         deadline_s: The event loop's time after which ``read`` stops fetching and raises TimeoutError.
         ancestors: The set-aside histories that the live one continues, from the newest.
+        named: The places that the operator has named.
+        found: The archive beside the backup.
     """
 
     sources: Sequence[WalSource]
@@ -68,6 +72,14 @@ class WalAccess:
     decrypt: Decrypt = without_keys
     deadline_s: float | None = None
     ancestors: Sequence[Ancestor] = ()
+    named: Sequence[WalCopy] = ()
+    found: WalCopy | None = None
+
+    def with_copy(self, found: WalCopy | None) -> WalAccess:
+        return replace(self, sources=[*self.sources, *found.sources], found=found) if found else self
+
+    def without_copy(self) -> WalAccess:
+        return replace(self, sources=[source for source in self.sources if not source.is_found], found=None)
 
     def kept_by(self, run: str) -> list[WalSource]:
         """Return the copies that a run has set aside, the most complete first."""
@@ -88,7 +100,7 @@ class WalAccess:
     ) -> WalSequence:
         """Pass all entries that can be reached to the consumer, or only until it has enough.
 
-        Raises UsageError if a secret key is missing, unless the copy is one of the ``optional`` ones.
+        Raises UsageError if a secret key is missing, unless the copy is ``optional``, or was only found.
         """
         sequence = WalSequence(self.sources if sources is None else sources, consumer, is_enough)
         while step := sequence.next_segment():
@@ -98,7 +110,7 @@ class WalAccess:
             except WalError as error:
                 sequence.fail(f"{step[1].file}: {error}")
             except UsageError as error:
-                if step[0] not in optional:
+                if step[0] not in optional and not step[0].is_found:
                     raise
                 sequence.fail(error.message)
         return sequence
@@ -168,28 +180,48 @@ class WalAccess:
                 raise WalError(printable(output.reason))
             return output.stdout
         try:
+            for copy in filter(None, (self.found, *self.named)):
+                if copy.store and path.startswith(f"{copy.directory}/"):
+                    name = path.removeprefix(f"{copy.directory}/")
+                    return await copy.store.read_head(name, head_bytes or MAX_SEGMENT_BYTES + 1)
             return read_segment_file(Path(path), head_bytes)
         except OSError as error:
             raise WalError(error.strerror) from error
+        except OrchestratorError as error:
+            # A lost connection is no gap, for which an earlier point would be offered.
+            if error.next_step == suggest_retry() and not any(other.host for other in self.sources):
+                raise
+            raise WalError(error.message) from error
 
 
 async def open_wal(
-    directories: Sequence[Path], identity: Path | None, reporter: Reporter, cluster: Cluster | None, base: str = ""
+    places: Sequence[str], identity: Path | None, session: Session, cluster: Cluster | None, base: str = ""
 ) -> WalAccess:
-    """Find the WAL in these directories or, if none are given, on the cluster's masters. Raises UsageError.
+    """Find the WAL in these places or, if none are given, on the cluster's masters. Raises OrchestratorError.
 
     If ``base`` is the address of a backup on a master, the masters also look for an archive in its directory.
     """
-    local = [*find_local_sources(directory) for directory in directories]
+    reporter = session.reporter
+    named = [await open_named_copy(place, session) for place in places]
+    in_places = [*copy.sources for copy in named]
     if cluster is None:
-        return WalAccess(local, reporter, identity=identity)
-    observation = await cluster.observe_until_quorum([host.name for host in cluster.inventory.masters])
-    if local:
-        return WalAccess(local, reporter, cluster, observation.facts_by_host, identity=identity)
+        return WalAccess(in_places, reporter, identity=identity, named=named)
+    observation = await observe_masters(cluster)
+    if named:
+        return WalAccess(in_places, reporter, cluster, observation.facts_by_host, identity=identity, named=named)
     location = parse_location(base)
     base_directory = posixpath.dirname(location.path) if isinstance(location, HostLocation) else ""
     sources, unread = await _list_wals(cluster, observation.facts_by_host, base_directory)
     return WalAccess(sources, reporter, cluster, observation.facts_by_host, observation.reasons | unread, identity)
+
+
+async def observe_masters(cluster: Cluster) -> Observation:
+    declared = cluster.inventory
+    observation = await cluster.observe_until_quorum([host.name for host in declared.masters])
+    # An empty machine fills the inventory with guesses, which a rebuild would take for the operator's settings.
+    if not all(facts.member.config for facts in observation.facts_by_host.values()):
+        cluster.inventory = declared
+    return observation
 
 
 async def _list_wals(

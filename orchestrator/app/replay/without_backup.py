@@ -43,7 +43,7 @@ class HistoryRequest:
     """The moments to recover, if there is no backup. Without directories, the masters' WALs are read."""
 
     points: Sequence[Point]
-    wal_directories: Sequence[Path] = ()
+    wal_directories: Sequence[str] = ()
     identity: Path | None = None
     is_chosen: bool = False
     """Whether the operator has specified the point."""
@@ -78,7 +78,7 @@ async def reconstruct_objects(
     points = [resolve_point(point, path, keys.known) for point in request.points]
     with suppress(RefusedError):
         return _write_reconstruction(past, points, spool)
-    wal = await open_wal(request.wal_directories, request.identity, cluster.reporter, cluster)
+    wal = await open_wal(request.wal_directories, request.identity, session, cluster)
     async with infer_writes(await with_ancestors(wal), key_filter(), spool) as writes:
         if writes.gap:
             raise RefusedError(

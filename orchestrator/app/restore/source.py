@@ -20,7 +20,7 @@ def parse_source(
     typed: str,
     identity: Path | None,
     at: str,
-    wal: Sequence[Path] | None,
+    wal: Sequence[str] | None,
     overrides: frozenset[str],
     etcd: Path | None,
     *,

@@ -38,7 +38,7 @@ async def remake_snapshot(session: Session, plan: Plan, named: Path | None, iden
     original = await load_snapshot(SnapshotRequest(location, identity), session)
     path = original.path
     if plan.replay:
-        path = await repeat_replay(original, plan.replay, identity, session.new_spool(), await session.cluster())
+        path = await repeat_replay(original, plan.replay, identity, session)
     file = FileSource(path)
     if await file.sha256(file.size_bytes) != _original_sha256(plan):
         raise missing_snapshot_error(plan, f"{location} is not this run's snapshot")

@@ -23,7 +23,7 @@ from orchestrator.core.checks.health import explain_failed_snapshot
 from orchestrator.core.checks.volume import space_for_copy
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.start_requirements import etcd_binary_values
+from orchestrator.core.hosts.start_requirements import ArchivedEtcd, etcd_binary_values
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import ActionResult, Command
 from orchestrator.core.plans.steps import step_script
@@ -71,7 +71,7 @@ class RemoteSnapshotJob:
             raise SnapshotJobError(outcome.last_line, heading="the snapshot failed")
         return outcome.log
 
-    async def stage_etcd(self, etcd: EtcdConfig, runtime: str, local_binary: Path | None) -> str:
+    async def stage_etcd(self, etcd: EtcdConfig | ArchivedEtcd, runtime: str, local_binary: Path | None) -> str:
         """Make an etcd binary available on the master, and return its path.
 
         Upload ``local_binary`` if it is given. Otherwise use the installed binary, or copy the one in etcd's image.

@@ -2,6 +2,7 @@
 
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.flags import FlagPairs, input_files
@@ -70,7 +71,18 @@ def qualified_image_name(image: str) -> str:
     return name if ":" in posixpath.basename(name) else f"{name}:latest"
 
 
-def etcd_binary_values(etcd: EtcdConfig, runtime: str, binary_path: str, *, is_supplied: bool) -> dict[str, str]:
+@dataclass(frozen=True, slots=True)
+class ArchivedEtcd:
+    """What ran etcd on a master that is lost: an image, or a program. No member has its data open."""
+
+    image: str = ""
+    program: str = ""
+    member_path: str = ""
+
+
+def etcd_binary_values(
+    etcd: EtcdConfig | ArchivedEtcd, runtime: str, binary_path: str, *, is_supplied: bool
+) -> dict[str, str]:
     """Return the values for the script `stage/etcd.sh`, which copies the member's etcd binary to ``binary_path``.
 
     ``is_supplied`` is true if the operator's own binary has been uploaded to that path, so the script only tests it.

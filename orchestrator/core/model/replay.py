@@ -30,7 +30,7 @@ class ReplayFacts(Frozen):
         base: The location of the base.
         point: How the value of `--at` was understood.
         sources: The directories whose entries were applied.
-        wal_directories: The values of `--wal`; empty if the WAL came from the masters.
+        wal_directories: The values of `--wal`; empty if the WAL came from the masters, or from beside the base.
         raft_index: The last Raft entry that was applied.
         end_revision: The revision up to which the WAL was read; the revisions after ``revision`` were not applied.
         end_note: Why writes after ``end_revision`` may exist; empty if none do.

@@ -63,6 +63,7 @@ class WalSequence:
     Attributes:
         used: The copies that have supplied or confirmed an entry, in order.
         problems: For each copy that could not be read to its end, the reason.
+        unrelated: The copies among those that are intact, but end too early or belong to another history.
         has_enough: Whether ``is_enough`` has ended the reading. It is called after each entry, with that entry's copy.
     """
 
@@ -73,6 +74,7 @@ class WalSequence:
         self._is_enough, self.has_enough = is_enough, False
         self.used: list[WalSource] = []
         self.problems: dict[WalSource, str] = {}
+        self.unrelated: set[WalSource] = set()
         self._last_read: dict[WalSource, Segment] = {}
         self._gap_ends: dict[WalSource, int] = {}
         self._cut_short: set[WalSource] = set()  # the copies whose last pieces are unreadable
@@ -124,6 +126,7 @@ class WalSequence:
             self.fail(f"{error} ({segment.fault})" if segment.fault else str(error))
         except ForeignWalError as error:
             self._cut_short.discard(source)
+            self.unrelated.add(source)
             self.fail(str(error))
         except (WalError, WireError) as error:
             self.fail(f"{self._segments[0].file}: {segment.fault or error}")
@@ -143,10 +146,15 @@ class WalSequence:
             return self._inexact_reason
         if not self._sources:
             return "no WAL was found"
-        ahead = (
-            [source for source in self._sources if self._is_ahead(source)] if self._finished_source else self._sources
-        )
-        return "; ".join(f"{source}: {self._describe_problem(source)}" for source in ahead)
+        finished = self._finished_source
+        if not finished:
+            return self._describe_problems(self._sources)
+        # A master's WAL is complete by itself. A copy that happens to lie beside the backup must not devalue it.
+        binding = [source for source in self._sources if not (source.is_found and finished.host)]
+        return self._describe_problems(filter(self._is_ahead, binding))
+
+    def _describe_problems(self, sources: Iterable[WalSource]) -> str:
+        return "; ".join(f"{source}: {self._describe_problem(source)}" for source in sources)
 
     @property
     def end_note(self) -> str:
@@ -160,6 +168,8 @@ class WalSequence:
             entries = pluralize(self._uncommitted_count, "last write")
             subject = agree(self._uncommitted_count, "it was", "they were")
             notes = [f"{entries} left out: only the WALs of a quorum of members can show that {subject} committed"]
+        if self._finished_source and not self.stop_reason:
+            notes.append(self._describe_problems(filter(self._is_ahead, self._sources)))
         if self.used and self.used[-1].kept_by:
             notes.append(f"everything written after run {self.used[-1].kept_by}, which set this WAL aside")
         return "; ".join(filter(None, notes))
@@ -211,7 +221,9 @@ class WalSequence:
         )
         if source.newest_piece_s and source in self._gap_ends:
             return True
-        if source in self._cut_short:  # only the clocks can show whether the other copy has the unreadable writes
+        is_unreadable = source.newest_piece_s and source in self.problems and source not in self.unrelated
+        # Only the clocks can show whether the other copy has the unreadable writes.
+        if is_unreadable or source in self._cut_short:
             return source.newest_piece_s >= max(self._finished_source.newest_piece_s, self._finished_source.written_s)
         if source.kind is WalPlace.ARCHIVE:  # the archiver starts a new series after it has missed a segment
             is_same_history = bool(source.history) and source.history == self._finished_source.history

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import override
 
-from orchestrator.core.backups.wal_pieces import Piece, parse_piece
+from orchestrator.core.backups.wal_pieces import Piece, parse_piece, parse_time_in_name
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.fact_blocks import parse_facts
@@ -63,6 +63,7 @@ class WalSource:
         written_s: When the last segment was last written, in seconds since 1970.
         images: The images of the control plane's mirror pods in it, if they were requested.
         begun_s: When the first segment was created; 0 if the filesystem does not say.
+        is_found: Whether it lies beside a backup off the masters, and nobody has named it. It may be another cluster's.
     """
 
     host: str
@@ -74,6 +75,7 @@ class WalSource:
     written_s: int = 0
     images: tuple[str, ...] = ()
     begun_s: int = 0
+    is_found: bool = False
 
     @override
     def __str__(self) -> str:
@@ -90,6 +92,11 @@ class WalSource:
         """For an archive, the name that its series share until the next restore; otherwise an empty string."""
         match = _ARCHIVE_SERIES.search(self.directory)
         return match[1] if match else ""
+
+    @property
+    def history_began_s(self) -> int:
+        """For an archive, when the archiver first saw its history; otherwise 0."""
+        return parse_time_in_name(self.history.partition("-")[2]) or 0
 
     @property
     def newest_piece_s(self) -> int:

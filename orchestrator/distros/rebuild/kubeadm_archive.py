@@ -35,7 +35,7 @@ _FLAG = re.compile(r"""--([\w-]+)(?:=| +(?![-$]))(?:(\\?["'])[^\s"'\\]*\2|[^\s"'
 def read_lost_master(host: str, files: Sequence[HostFile]) -> LostMaster | None:
     """Return None unless kubeadm has set the master up together with its etcd."""
     texts = {file.path: _text(file) for file in files}
-    pods = tuple(_read_pods(files))
+    pods = tuple(read_archived_pods(files))
     kubeconfig = re.sub(r"(?m)(^|\s)#.*", "", texts.get("/etc/kubernetes/admin.conf", ""))
     server = re.search(r"""server["' ]*:["'\s]*(https://[\w.:\[\]-]+)""", kubeconfig)
     if not server:
@@ -76,7 +76,7 @@ def adapt_files(archived: ArchivedFiles, move: Move) -> tuple[ArchivedFiles, dic
     return files, issued
 
 
-def _read_pods(files: Iterable[HostFile]) -> Iterator[StaticPod]:
+def read_archived_pods(files: Iterable[HostFile]) -> Iterator[StaticPod]:
     for file in files:
         if file.kind is FileKind.FILE and _MANIFEST.fullmatch(file.path):
             with suppress(ManifestError):  # kubelet skips it too

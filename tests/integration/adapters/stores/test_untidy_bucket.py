@@ -100,9 +100,10 @@ async def test_key_with_two_slashes_is_passed_over(s3, cluster, keys):
 
 async def test_pieces_of_closed_segments_are_not_listed(s3):
     segments = [f"{number:016x}-{1000 * number:016x}" for number in range(300)]
-    closed = [f"series/{segment}.wal.gz" for segment in segments[:-1] if segment != segments[7]]
-    pieces = [f"pieces/series/{segment}/{number}" for segment in segments for number in range(3)]
-    only_pieces = f"pieces/restored/{segments[0]}/0"
+    series, restored = (f"00000{number}-20300131t140000z-{0:016}" for number in (2, 1))
+    closed = [f"{series}/{segment}.wal.gz" for segment in segments[:-1] if segment != segments[7]]
+    pieces = [f"pieces/{series}/{segment}/{number}" for segment in segments for number in range(3)]
+    only_pieces = f"pieces/{restored}/{segments[0]}/0"
     s3.objects = {f"prod/wal/{name}": b"x" for name in (*closed, *pieces, only_pieces)}
     listed = [file.name for file in await list_wal_copy(ObjectStoreFiles(PROD))]
     assert listed == [only_pieces, *closed, *pieces[21:24], *pieces[-6:]]
