@@ -92,10 +92,10 @@ def join_names(names: Sequence[str], limit: int = MAX_NAMED, *, total: int = 0) 
 
     Cut a list only where it is printed. If only a part of it was kept, ``total`` is its whole length.
     """
-    if len(names) > min(2 * limit, MAX_LISTED):
-        return join_names(names[:limit], limit, total=max(total, len(names)))
-    text = one_line(", ".join(names))
-    return f"{text} {and_more(total - len(names))}" if total > len(names) else text
+    shown = names if len(names) <= min(2 * limit, MAX_LISTED) else names[:limit]
+    rest = max(total, len(names)) - len(shown)
+    text = one_line(", ".join(shown))
+    return f"{text} {and_more(rest)}" if rest else text
 
 
 def truncate_list(lines: Sequence[str], limit: int = MAX_LISTED, *, total: int = 0, where: str = "") -> tuple[str, ...]:

@@ -8,10 +8,9 @@ from pathlib import Path
 from typing import override
 
 from orchestrator.adapters.stores import age
-from orchestrator.core.text import printable, shell_line
+from orchestrator.core.text import MAX_LISTED, printable, shell_line, truncate_list
 from orchestrator.errors import NextStep, suggest_external
 
-_MAX_LISTED = 5
 _OPENPGP_PACKET_TAGS = (b"\x84", b"\x85", b"\x8c", b"\xc1", b"\xc3")
 """The possible first bytes of a binary OpenPGP message, which starts with a session key packet (RFC 4880, 4.3)."""
 
@@ -126,7 +125,7 @@ class SkippedContent:
         self.total += 1
         self._members.append((head_bytes, member))
         self._members.sort(key=lambda entry: (entry[1].content_type.may_hold_snapshot, entry[0]), reverse=True)
-        del self._members[_MAX_LISTED:]
+        del self._members[MAX_LISTED:]
 
     @property
     def possible_snapshots(self) -> list[SkippedMember]:
@@ -134,6 +133,4 @@ class SkippedContent:
 
     def lines(self) -> list[str]:
         lines = [str(member) for _, member in self._members]
-        if self.total > len(lines):
-            lines.append(f"and {self.total - len(lines):,} more")
-        return lines or ["it has no files"]
+        return list(truncate_list(lines, total=self.total)) or ["it has no files"]

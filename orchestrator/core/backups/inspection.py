@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Literal
 
-from orchestrator.core.text import format_age, format_size, join_names, pluralize, printable
+from orchestrator.core.text import and_more, format_age, format_size, join_names, pluralize, printable
 from orchestrator.etcd.details import Bump, SnapshotStats
 from orchestrator.etcd.ids import predict_ids
 from orchestrator.etcd.snapshot import UNHASHED_NOTE, SnapshotFacts
@@ -103,8 +103,8 @@ def verification_lines(verification: Verification) -> Lines:
         page_size = format_size(verification.page_size_bytes or 0)
         lines.append(("pages", f"{pages} in use, all read ({page_size} each)"))
     lines += [("damage", text) for text in verification.damages]
-    if more := verification.damage_count - len(verification.damages):
-        lines.append(("", f"and {more:,} more"))
+    if rest := verification.damage_count - len(verification.damages):
+        lines.append(("", and_more(rest)))
     revisions = pluralize(verification.readable_entries, "revision")
     readable = f"{revisions} of keys, up to revision {verification.readable_revision:,}"
     lines.append(("readable", readable if verification.readable_entries else "no keys"))

@@ -9,9 +9,7 @@ from orchestrator.core.model.finding import Finding, on_hosts, warn
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.peers import compare_peers, describe_between
 from orchestrator.core.settings.value import API_SERVER, MasterSettings, host_settings
-from orchestrator.core.text import join_names
-
-_MAX_DIFFERENCES = 4
+from orchestrator.core.text import MAX_NAMED, and_more, join_names
 
 
 def check_agreement(inventory: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
@@ -35,9 +33,9 @@ def _check_peers(settings: Mapping[str, MasterSettings]) -> Iterator[Finding]:
         if differences := _differences(own, settings[typical]):
             hosts_by_differences.setdefault(differences, []).append(host)
     for differences, hosts in hosts_by_differences.items():
-        what = describe_between(differences[:_MAX_DIFFERENCES], join_names(hosts), typical)
-        if omitted := differences[_MAX_DIFFERENCES:]:
-            what += f"; and {len(omitted)} more"
+        what = describe_between(differences[:MAX_NAMED], join_names(hosts), typical)
+        if omitted := differences[MAX_NAMED:]:
+            what += f"; {and_more(len(omitted))}"
         yield on_hosts(warn(Check.SETTINGS_DIFFER, "", what, "make them equal, unless that is intended"), hosts)
 
 

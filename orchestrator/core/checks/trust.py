@@ -65,7 +65,7 @@ def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator
             continue
         hosts = list(dict.fromkeys(host for host, _ in affected))
         (_, path), ends = next(iter(affected.items()))
-        summary = f"{path} ({ends})" + (f" and {len(affected) - 1} more" if len(affected) > 1 else "")
+        summary = join_names([f"{path} ({ends})"], total=len(affected))
         remedy = _renewal_remedy(facts_by_host[hosts[0]], {path for _, path in affected})
         if state == "expired":
             finding = block(Check.CERTIFICATE_EXPIRY, "", f"expired certificates: {summary}", remedy, can_override=True)

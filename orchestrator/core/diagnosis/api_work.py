@@ -7,7 +7,7 @@ from http import HTTPStatus
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.diagnosis.subject import Subject
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import join_names
 
 _MAX_CACHE_LAG_S = 30
 """The controller-manager renews its Lease every 2 s, and a cache follows within milliseconds."""
@@ -52,9 +52,8 @@ def find_unreadable(trial: ApiTrial, encryption: str = "") -> Cause | None:
             failures.setdefault(reply.kind, reply)
     if not failures:
         return None
-    first, *others = failures.values()
-    more = f" and {pluralize(len(others), 'more kind')}" if others else ""
-    summary = f'the API server cannot read {first.kind}{more}: "{first.message}"'
+    first = next(iter(failures.values()))
+    summary = f'the API server cannot read {join_names([first.kind], total=len(failures))}: "{first.message}"'
     remedy = "find out what has changed: its keys, its settings or those objects"
     files = (encryption,) if encryption and _UNDECRYPTABLE.search(first.message) else ()
     return Cause(summary, remedy, outlook=Outlook.UNKNOWN, files=files)

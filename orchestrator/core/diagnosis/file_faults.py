@@ -22,7 +22,7 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.settings.own import own_files
 from orchestrator.core.settings.value import host_settings
-from orchestrator.core.text import join_names, printable, shell_line
+from orchestrator.core.text import MAX_NAMED, join_names, printable, shell_line
 
 _SHARED_FLAGS: dict[str, tuple[str, ...]] = {
     Check.CLIENT_CA: CLIENT_CA_FLAGS,
@@ -36,7 +36,6 @@ _FLAWS = {
 }
 _SIGNING_KEY = re.compile(r"(ca|sa)\.(crt|pub)$")
 """Matches the files whose private key kubeadm needs too, and would otherwise replace."""
-_MAX_DESCRIBED = 3
 
 
 def find_file_faults(observations: Observations, state: ClusterState) -> Iterator[FileFault]:
@@ -226,11 +225,9 @@ class _HostFiles:
     def _loss(self, paths: Sequence[str]) -> Cause:
         clauses = [describe_loss(lost, files) for lost, files in group_by_loss(self.facts).items()]
         clauses += dict.fromkeys(self._flaws.values())
-        if len(clauses) > _MAX_DESCRIBED:
-            shown = clauses[: _MAX_DESCRIBED - 1]
-            clauses = [*shown, f"and {len(clauses) - len(shown)} more files are missing or unusable"]
+        summary = join_names(clauses[:MAX_NAMED], total=len(clauses))
         listing = shell_line(("ls", "-laR", posixpath.dirname(paths[0])))
-        return Cause(printable(", ".join(clauses)), printable(self._remedy_without_archive(paths)), (listing,))
+        return Cause(printable(summary), printable(self._remedy_without_archive(paths)), (listing,))
 
     def _remedy_without_archive(self, paths: Sequence[str]) -> str:
         """Name the shared files first: without its CA, kubeadm would create a new one."""

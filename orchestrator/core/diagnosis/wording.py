@@ -237,8 +237,8 @@ def _remarks(state: ClusterState, verdict: Verdict) -> Iterator[str]:
     has_empty_master = any(member.is_empty for member in state.members)
     if others and (other_data_matters or has_empty_master):
         other = max(others, key=lambda source: source.newness)
-        more = f" (and {len(others) - 1} more)" if len(others) > 1 else ""
-        yield f"Also found, but not confirmed as this cluster's current data: {other.address}{more}."
+        found = join_names([other.address], total=len(others))
+        yield f"Also found, but not confirmed as this cluster's current data: {found}."
     if other_data_matters or state.candidates or len(state.serving) < len(state.members):
         yield from _doubts(state, verdict)
         yield from state.search_notes

@@ -10,15 +10,13 @@ from orchestrator.core.objects.differences import HIDDEN_VALUE, FieldChange
 from orchestrator.core.objects.resource_names import singular_name
 from orchestrator.core.report.changes.periodic import find_periodic
 from orchestrator.core.report.changes.writes import ActionChange, ActionEntry
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import MAX_LISTED, and_more, join_names, pluralize
 
 Json = Any
 
 _MARKS = {ChangeVerb.CREATED: "+", ChangeVerb.UPDATED: "~", ChangeVerb.DELETING: "-", ChangeVerb.DELETED: "-"}
 _COLUMNS = 80
 _FIELD_INDENT = " " * 6
-_MAX_FIELDS = 20
-"""Any field may be the mistake, so only a list that would fill the screen is truncated, to half this length."""
 _MAX_VALUE_LENGTH = 66
 _CONTEXT_LENGTH = 20
 """How much of a long value is shown before its first difference."""
@@ -31,9 +29,9 @@ def list_lines(actions: Sequence[ActionEntry], *, folds_periodic: bool) -> Itera
         yield from ("", "periodic updates; specify KIND/NAME to list them")
     for series in periodic:
         keys = list(dict.fromkeys(change.key for change in series[0].changes))
-        others = f" and {len(keys) - 1:,} more" if len(keys) > 1 else ""
+        names = join_names([singular_name(keys[0])], total=len(keys))
         count = sum(len(action.changes) + action.omitted for action in series)
-        yield from _fit(f"  ~ {singular_name(keys[0])}{others}", f"{count:,} updates, {_describe_author(series[0])}")
+        yield from _fit(f"  ~ {names}", f"{count:,} updates, {_describe_author(series[0])}")
     folded = {id(action) for series in periodic for action in series}
     for action in actions:
         if id(action) not in folded:
@@ -56,7 +54,7 @@ def action_lines(action: ActionEntry) -> Iterator[str]:
         else:
             yield from _change_lines(change, action)
     if action.omitted:
-        yield f"  and {action.omitted:,} more; --json lists them"
+        yield f"  {and_more(action.omitted, '--json lists them')}"
     if records:
         yield from _record_lines(records)
     if action.other_changes:
@@ -109,10 +107,11 @@ def _change_lines(change: ActionChange, action: ActionEntry) -> Iterator[str]:
         yield from (f"{_FIELD_INDENT}{line}" for line in change.diff)
         return
     details = [change.note] if change.note else []
-    shown = change.fields if len(change.fields) <= _MAX_FIELDS else change.fields[: _MAX_FIELDS // 2]
+    # Any field may be the mistake, so only a list that would fill the screen is cut.
+    shown = change.fields if len(change.fields) <= 2 * MAX_LISTED else change.fields[:MAX_LISTED]
     details += [*_field_lines(field) for field in shown]
     if hidden := len(change.fields) - len(shown):
-        details.append(f"and {hidden:,} more fields; see --diff")
+        details.append(and_more(hidden, "--diff shows all fields"))
     if len(details) == 1:
         yield from _fit(name, details[0])
     else:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from orchestrator.core.model.cost import (
     MASTER_LEASES,
+    MAX_EXTERNAL_NAMES,
     NODES,
     SERVICES,
     ChangeKind,
@@ -16,7 +17,7 @@ from orchestrator.core.model.cost import (
 )
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.losses import EPHEMERAL, durable_resources, summarize_losses
-from orchestrator.core.text import format_age, pluralize, printable
+from orchestrator.core.text import format_age, join_names, pluralize, printable
 from orchestrator.kubernetes.outlines import MACHINE_CLUSTERS, MACHINES, NODE_CLAIMS
 
 CHANGE_MARKS = {ChangeKind.CREATED: "+", ChangeKind.CHANGED: "~", ChangeKind.DELETED: "-"}
@@ -119,7 +120,6 @@ def object_change_lines(rows: Sequence[ResourceCost], change: ChangeKind) -> Ite
 
 
 def _format_names(changes: Changes) -> str:
-    more = changes.total - len(changes.names)
     if not changes.names:
-        return f"{more:,} in total"
-    return ", ".join(changes.names) + (f" and {more:,} more" if more else "")
+        return f"{changes.total:,} in total"
+    return join_names(changes.names, MAX_EXTERNAL_NAMES, total=changes.total)

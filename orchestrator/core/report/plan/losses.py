@@ -6,10 +6,10 @@ The input is the restore's cost, which lists the Kubernetes objects that have ch
 from copy import replace
 from dataclasses import dataclass
 
-from orchestrator.core.model.cost import ATTACHMENTS, VOLUMES, ChangeKind, Cost, ResourceCost
+from orchestrator.core.model.cost import ATTACHMENTS, MAX_EXTERNAL_NAMES, VOLUMES, ChangeKind, Cost, ResourceCost
 from orchestrator.core.model.losses import LossReason
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.text import MAX_LISTED, agree, join_names, pluralize, printable
+from orchestrator.core.text import agree, join_names, pluralize, printable
 from orchestrator.kubernetes.outlines import MACHINES, NODE_CLAIMS
 from orchestrator.kubernetes.registry import OTHER_KEYS, singular_resource
 
@@ -98,7 +98,7 @@ def _rank(resource: str) -> int:
 
 def _describe_changes(row: ResourceCost, change: ChangeKind) -> str:
     changes = row.changes(change)
-    names = join_names(changes.names, MAX_LISTED, total=changes.total)
+    names = join_names(changes.names, MAX_EXTERNAL_NAMES, total=changes.total)
     resource = agree(changes.total, singular_resource(row.resource), row.resource)
     return printable(f"{changes.total:,} {resource} {_CHANGE_LABELS[change]}: {names}")
 

@@ -18,16 +18,14 @@ from orchestrator.core.model.plan import Phase, Plan, PlanKind, Reboot, Step, de
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.plans.restart_time import LONG_RESTART_S, better_batch, rolling_restart_s
-from orchestrator.core.report.documents import (
-    ExpectedState,
-    PlanDocument,
-)
+from orchestrator.core.report.documents import ExpectedState, PlanDocument
 from orchestrator.core.report.output import Lines, Suggesting
 from orchestrator.core.report.plan.settings import version_lines
 from orchestrator.core.report.replay import replay_lines
 from orchestrator.core.runs.choices import restore_choices
 from orchestrator.core.runs.phases import point_of_no_return
 from orchestrator.core.text import (
+    MAX_LISTED,
     MAX_NAMED,
     bracketed,
     format_age,
@@ -47,8 +45,6 @@ BACKUP_SCOPE_NOTE = (
     "volumes. This restores one of them, the content of etcd."
 )
 NO_BUMP_NOTE = "The restore will not bump etcd's revision, so clients that watch the API will keep stale caches."
-MAX_LISTED_VOLUMES = 10
-"""The maximum number of persistent volumes that are listed by name when a plan is shown."""
 NO_RETURN_LABEL = "point of no return"
 NO_RETURN_NOTE = (
     "Up to this point, `abort` cancels the run. After it, the cluster runs on the snapshot's data, and `rollback` "
@@ -314,9 +310,8 @@ def _volume_lines(plan: Plan) -> Lines:
         f"{volume.name} ({volume.driver} {volume.handle}{f', PVC {volume.claim}' if volume.claim else ''})"
         for volume in volumes
     ]
-    more = f" and {len(shown) - MAX_LISTED_VOLUMES:,} more" if len(shown) > MAX_LISTED_VOLUMES else ""
     total = pluralize(len(volumes), "persistent volume")
-    return (("", f"the snapshot has {total}: {', '.join(shown[:MAX_LISTED_VOLUMES])}{more}"),)
+    return (("", f"the snapshot has {total}: {join_names(shown, MAX_LISTED)}"),)
 
 
 def restarted_workers(plan: Plan) -> tuple[str, ...]:

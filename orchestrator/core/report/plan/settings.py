@@ -6,9 +6,7 @@ from orchestrator.core.model.settings import Aspect, Difference, Origin, Planned
 from orchestrator.core.model.step_name import StepName
 from orchestrator.core.report.output import Lines, labelled
 from orchestrator.core.settings.describe import ORIGIN_PHRASES, describe_difference
-from orchestrator.core.text import join_names
-
-MAX_BRIEF_DIFFERENCES = 2
+from orchestrator.core.text import MAX_NAMED, join_names, truncate_list
 
 
 def settings_heading(settings: PlannedSettings) -> str:
@@ -101,8 +99,7 @@ def brief_settings_lines(settings: PlannedSettings | None) -> Lines:
     texts = []
     for hosts, differences in differences_by_hosts(settings).items():
         texts += [f"{join_names(hosts)}: {difference}" for difference in differences]
-    if len(texts) > MAX_BRIEF_DIFFERENCES + 1:
-        texts[MAX_BRIEF_DIFFERENCES:] = [f"and {len(texts) - MAX_BRIEF_DIFFERENCES:,} more differences"]
+    texts = list(truncate_list(texts, MAX_NAMED, where="-v lists them"))
     if settings.versions_differ and settings.manual_change:
         texts.append(f"to revert them: {settings.manual_change}")
     if not settings.are_compared:
