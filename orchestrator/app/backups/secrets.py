@@ -30,8 +30,10 @@ from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.outcome import Failure, Output
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import (
+    MAX_LISTED,
     format_size,
     group_reasons,
+    join_names,
     printable,
     strip_controls,
     truncate_list,
@@ -170,9 +172,9 @@ async def _read_host(cluster: Cluster, host: str, directories: tuple[str, ...]) 
 
 def _describe_omissions(needs: HostNeeds) -> Iterator[str]:
     if paths := sorted({*needs.left_out, *(each.path for each in needs.from_machine)}):
-        yield f"left out as data, logs or system files: {', '.join(truncate_list(paths))}"
+        yield f"left out as data, logs or system files: {join_names(paths, MAX_LISTED)}"
     if lacking := [str(each) for each in needs.missing_configuration]:
-        yield f"warning: the archive lacks files that a rebuild needs: {', '.join(truncate_list(lacking))}"
+        yield f"warning: the archive lacks files that a rebuild needs: {join_names(lacking, MAX_LISTED)}"
 
 
 async def _read_files(cluster: Cluster, host: str, directories: tuple[str, ...]) -> _SavedHost | str:

@@ -20,7 +20,7 @@ from orchestrator.core.changes.reconstruction import history_entries, snapshot_t
 from orchestrator.core.objects.authors import was_edited_between
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.sanitize import SYSTEM_ANNOTATIONS
-from orchestrator.core.text import truncate_list
+from orchestrator.core.text import MAX_LISTED, join_names
 from orchestrator.etcd.history import KeyVersion, decode_version
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.registry import ObjectKey
@@ -166,7 +166,7 @@ def describe_unverified(origins: Mapping[ObjectKey, str]) -> list[str]:
     for key, origin in origins.items():
         names.setdefault(origin, []).append(kubectl_name(key))
     return [
-        f"the earlier value of {', '.join(truncate_list(objects))} may be outdated: it is from {origin}, and the WAL "
+        f"the earlier value of {join_names(objects, MAX_LISTED)} may be outdated: it is from {origin}, and the WAL "
         "lacks a later write, which may have changed only the status"
         for origin, objects in names.items()
     ]

@@ -6,7 +6,7 @@ from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.owners import live_uid
 from orchestrator.core.objects.recovery import NAMESPACES, ObjectsByKey, RecoveryAction, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name
-from orchestrator.core.text import join_names, truncate_list, with_advice
+from orchestrator.core.text import MAX_LISTED, join_names, with_advice
 from orchestrator.errors import RefusedError, UnreachableError, suggest_command
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -50,7 +50,7 @@ def check_not_being_deleted(values: ObjectsByKey, overrides: Collection[str]) ->
             deletion_times[key] = str(deleted_at)
     if not deletion_times or BEING_DELETED_OVERRIDE in overrides:
         return
-    names = ", ".join(truncate_list([kubectl_name(key) for key in deletion_times]))
+    names = join_names([kubectl_name(key) for key in deletion_times], MAX_LISTED)
     advice = (
         f"use an earlier backup, from before {min(deletion_times.values())}; to recover only what is left "
         f"in this one, add --override {BEING_DELETED_OVERRIDE}"

@@ -11,7 +11,7 @@ from orchestrator.core.objects.owners import owner_references
 from orchestrator.core.objects.recovery import PVCS, VOLUMES, ObjectsByKey
 from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.objects.skip_rules import is_generated
-from orchestrator.core.text import truncate_list
+from orchestrator.core.text import MAX_LISTED, join_names
 from orchestrator.kubernetes.registry import ObjectKey
 
 Object = Mapping[str, Any]
@@ -59,4 +59,4 @@ def reason_to_keep_container(contents: ObjectsByKey | None, deletable_uids: Coll
 
     kept = {key: value for key, value in contents.items() if value["metadata"].get("uid") not in deletable_uids}
     others = [kubectl_name(key) for key, value in kept.items() if not is_derived(key, value)]
-    return f"it contains {', '.join(truncate_list(others))}" if others else ""
+    return f"it contains {join_names(others, MAX_LISTED)}" if others else ""

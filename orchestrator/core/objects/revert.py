@@ -20,7 +20,7 @@ from orchestrator.core.objects.schedulers import with_live_scheduler
 from orchestrator.core.objects.served_versions import convert_crd_to_v1
 from orchestrator.core.objects.shapes import Shape
 from orchestrator.core.objects.three_way import FieldRevert, field_reverts, revert
-from orchestrator.core.text import truncate_list
+from orchestrator.core.text import MAX_LISTED, join_names
 from orchestrator.kubernetes.registry import ObjectKey
 
 Json = Any
@@ -167,7 +167,7 @@ def ignored_fields(item: RecoveryItem, written: ApiResponse) -> str:
 
 
 def _listed(paths: Sequence[str]) -> str:
-    return ", ".join(truncate_list([path or "the object" for path in paths]))
+    return join_names([path or "the object" for path in paths], MAX_LISTED)
 
 
 def _harm(key: ObjectKey, value: Object, live: Object, owner_uids: Collection[str]) -> str:

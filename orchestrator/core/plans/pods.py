@@ -31,7 +31,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName, step_name_wit
 from orchestrator.core.plans.pod_hints import PodHints, uid_words
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.steps import step_script
-from orchestrator.core.text import format_duration, join_names, truncate_list
+from orchestrator.core.text import MAX_LISTED, format_duration, join_names
 
 DROP_INS = "/run/systemd/system"
 """Where a held kubelet's drop-in goes. A reboot empties this directory."""
@@ -196,7 +196,7 @@ class PodStopPlanner:
             writers += [f"{pod.namespace}/{pod.name} on {host.name}" for pod in with_volumes if pod.uid not in stopped]
         sentences = []
         if writers:
-            sentences.append(f"{_KNOWN_WRITERS}: {', '.join(truncate_list(sorted(writers)))}.")
+            sentences.append(f"{_KNOWN_WRITERS}: {join_names(sorted(writers), MAX_LISTED)}.")
         if writers and not _stops_for_volumes(self.inventory):
             sentences.append("A run that is planned with `policies.pods.stop_for_volumes: true` terminates them first.")
         silent = [host.name for host in (*hosts, *self.inventory.skipped) if host.name not in self.pod_listing.by_host]
