@@ -17,11 +17,12 @@ from orchestrator.core.cost.live_keys import is_only_behind
 from orchestrator.core.hosts.history import is_of_other_cluster
 from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.inventory.declared import Volumes
+from orchestrator.core.leaders.hidden import check_hidden_leaders
 from orchestrator.core.leaders.protection import LeaderPlanner, check_leaders
 from orchestrator.core.leaders.table import find_leaders
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
-from orchestrator.core.model.leaders import Leader
-from orchestrator.errors import RefusedError
+from orchestrator.errors import RefusedError, suggest_retry
 
 
 async def forecast_leaders(
@@ -52,9 +53,18 @@ async def forecast_leaders(
     return planned
 
 
-def refuse_endangered(leaders: Sequence[Leader], overrides: frozenset[str]) -> list[Finding]:
-    """Raise RefusedError, or return the overridden findings."""
-    findings = [apply_overrides(finding, overrides) for finding in check_leaders(leaders)]
+def refuse_endangered(
+    cluster: Cluster, checked: CheckedRestore, forecast: ApplicationForecast, host_pods: Mapping[str, Sequence[HostPod]]
+) -> list[Finding]:
+    """Raise RefusedError, or return the overridden findings. A rollback is the way back, and never calls this."""
+    leaders = forecast.applications.leaders or ()
+    endangered = list(check_leaders(leaders))
+    hidden: list[Finding] = []
+    if cluster.master_keys and cluster.master_keys.are_withheld:
+        pods = [*pods for pods in host_pods.values()]
+        hidden += check_hidden_leaders(leaders, checked.scan.outlines, forecast.live, pods, cluster.master_keys.source)
+    findings = [apply_overrides(finding, checked.prepared.request.overrides) for finding in (*endangered, *hidden)]
     if blockers(findings):
-        raise RefusedError(describe_blockers(findings))
+        next_step = None if endangered else suggest_retry(override=[Check.SUDO_LOG])
+        raise RefusedError(describe_blockers(findings), next_step)
     return findings

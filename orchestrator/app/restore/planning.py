@@ -83,7 +83,7 @@ async def plan_checked(checked: CheckedRestore, session: Session) -> PlannedRest
     forecast = await forecast_checked(checked, session)
     findings = [apply_overrides(finding, overrides) for finding in forecast.effects.findings]
     refuse_blocked(findings)
-    findings += refuse_endangered(forecast.effects.applications.leaders or (), overrides)
+    findings += refuse_endangered(cluster, checked, forecast.effects, forecast.workloads.pods)
     return await plan_forecast(checked, forecast, session, new_run_id(cluster.clock), findings)
 
 

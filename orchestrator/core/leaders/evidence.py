@@ -180,17 +180,17 @@ def instance_pods(
     leaders_by_stem: dict[tuple[str, str], set[Leader]] = defaultdict(set)
     for leader in leaders:
         for instance in leader.instances:
-            leaders_by_stem[leader.namespace, _stem(instance)].add(leader)
+            leaders_by_stem[leader.namespace, instance_stem(instance)].add(leader)
     found = defaultdict(list)
     for pods in host_pods.values():
         for pod in pods:
-            for leader in leaders_by_stem.get((pod.namespace, _stem(pod.name)), ()):
+            for leader in leaders_by_stem.get((pod.namespace, instance_stem(pod.name)), ()):
                 if pod.name in leader.instances or f"{pod.namespace}/{pod.name}" not in stored_pods:
                     found[leader.subject].append(pod)
     return found
 
 
-def _stem(name: str) -> str:
+def instance_stem(name: str) -> str:
     return _INSTANCE_SUFFIX.sub("", name)
 
 

@@ -8,7 +8,8 @@ from harness.wal import base_buckets, open_buckets
 from orchestrator.app.objects.recovery_source import RecoveryRequest, RecoverySource
 from orchestrator.app.put_back.fit import _KeyTrial
 from orchestrator.app.put_back.undo import check_undo_put_back
-from orchestrator.app.restore.commands import PreviewRequest, preview_restore
+from orchestrator.app.restore.commands import PreviewRequest, RestoreRequest, preview_restore, restore
+from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.key_trial import EncryptedValues
 from orchestrator.core.checks import blockers
@@ -16,7 +17,7 @@ from orchestrator.core.model.plan import parse_plan
 from orchestrator.errors import RefusedError
 from orchestrator.kubernetes.store import ObjectStore
 from tests.sim.commands.at_rest import KMS, configure_keys, encrypt_everything, print_on_hosts
-from tests.sim.commands.shop import begin_work, finish_work
+from tests.sim.commands.shop import Shop, begin_work, finish_work
 from tests.sim.commands.site import simulate
 from tests.sim.probes import PROBES
 from tests.support.encryption import NEW_KEY, OLD_KEY, configuration, encrypt, rule
@@ -57,12 +58,34 @@ def test_restore_goes_on_without_the_keys_and_says_what_that_costs():
         await finish_a_job_after_the_backup(site)
         senders = with_sudo(site)
 
-        completed = await site.restore()
+        completed = await site.restore(overrides=["leader-changed"])
 
         assert "left unprotected: Job shop/pay" in completed.error.message
         assert any(ADVICE in finding.what and not finding.checked for finding in completed.plan.findings)
         await site.undo()
         assert not senders
+
+    simulate(story)
+
+
+def test_restore_is_refused_until_the_keys_show_a_failover():
+    async def restore_with_keys(request, session):
+        session.connected.allows_logged_keys = True
+        return await restore(request, session)
+
+    async def story(site):
+        encrypt_everything(site, "aescbc")
+        await site.back_up()
+        await site.change(Shop.switch_over)
+        senders = with_sudo(site)
+
+        with pytest.raises(RefusedError, match=f"leader-changed: .*CloudNativePG shop/db.*{ADVICE}") as refusal:
+            await site.restore()
+        assert refusal.value.next_step.options == {"override": ["sudo-log"]}
+        assert not senders
+
+        await site._run(restore_with_keys, RestoreRequest(site._plan_request(overrides=["sudo-log"]), RunOptions()))
+        assert site.store.live.read("PostgresCluster", "shop/db")["status"]["currentPrimary"] == "db-2"
 
     simulate(story)
 
