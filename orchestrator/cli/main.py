@@ -15,15 +15,20 @@ lazy import shlex
 
 import typer
 
-from orchestrator.cli.groups import LazyGroup, find_repeated_option
+from orchestrator.cli.groups import MODULES, LazyGroup, find_repeated_option
 from orchestrator.cli.startup import is_completing, pause_garbage_collection, resume_garbage_collection
 from orchestrator.cli.streams import flush_and_exit, prepare_streams
 from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageError, suggest_external
 lazy from orchestrator import __version__
 lazy from orchestrator.adapters.debug_log import start_log
 lazy from orchestrator.app.runs.awaited import forget_awaited_runs
+lazy from orchestrator.app.session.last_command import record_beginning
 lazy from orchestrator.cli.exit import fail, log_crash
 lazy from orchestrator.cli.version import show_version
+
+_CHANGING_COMMANDS = ("restore", "apply", "put-back", "join", "reinit", "restart-workers")
+_UNDOS = ("abort", "rollback", "finish", "unlock")
+_ONLY_SHOWS = re.compile(r"-h|--help|--dry-run|-[qv]*n[qv]*")
 
 app = typer.Typer(
     name="orchestrator",
@@ -79,7 +84,7 @@ def main() -> None:
     pause_garbage_collection()  # until the use case starts
     try:
         _start_log()
-        forget_awaited_runs_before(sys.argv[1:])
+        record_command(sys.argv[1:])
         command = typer.main.get_command(app)
         if option := find_repeated_option(command, sys.argv[1:]):
             raise UsageError(f"{option} is given twice, but takes only one value")  # noqa: TRY301
@@ -112,11 +117,27 @@ def _fail(error: OrchestratorError) -> NoReturn:
     fail(error, None)
 
 
-def forget_awaited_runs_before(words: list[str]) -> None:
-    """Do this first, because a command that is to replace the data may fail at any point, or be killed."""
-    replaces_data = bool(words) and words[0] in ("restore", "apply", "rollback")
-    if replaces_data and {"-h", "--help", "-n", "--dry-run"}.isdisjoint(words):
+def record_command(words: list[str]) -> None:
+    """Keep a later `resume` or `rollback` from taking an older run for this command's.
+
+    Do this first, because the command may fail at any point, or be killed. An undo that fails must not keep the next
+    `rollback` from its run.
+    """
+    if any(map(_ONLY_SHOWS.fullmatch, words)):
+        return
+    command = _intended_command(words)
+    if command in (*_CHANGING_COMMANDS, *_UNDOS):
         forget_awaited_runs()
+    if command in _CHANGING_COMMANDS:
+        record_beginning(command)
+
+
+def _intended_command(words: list[str]) -> str | None:
+    """Return the command, even if it is mistyped or follows its options."""
+    commands = [*names for names in MODULES.values()]
+    if words and not words[0].startswith("-"):
+        words = get_close_matches(words[0], commands, n=1)
+    return next((word for word in words if word in commands), None)
 
 
 def _start_log() -> None:

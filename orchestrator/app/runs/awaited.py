@@ -1,7 +1,7 @@
 """Remember on the laptop that a run has ended with exit code 21, so that `resume` finds it without its id.
 
-A script may run `restore || resume`. If the restore fails before its run begins, `resume` must not succeed by checking
-an older run. So such a command first ends every reminder. The run's id always works.
+A script may run `restore || resume`, or `join || resume`. If that command fails before its run begins, `resume` must
+not succeed by checking an older run. So such a command first ends every reminder. The run's id always works.
 """
 
 from contextlib import suppress

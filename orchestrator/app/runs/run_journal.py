@@ -13,12 +13,20 @@ from orchestrator.adapters.runs.journal import JOURNAL_FORMAT, FileJournal, read
 from orchestrator.adapters.stores.spool import create_private_file
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import laptop_name, local_run_directory, open_journal
+from orchestrator.app.session.last_command import record_run
 from orchestrator.core.inventory.declared import VolumesHook
 from orchestrator.core.model.hooks import WHOLE_PLAN_FILE
-from orchestrator.core.model.plan import Plan
+from orchestrator.core.model.plan import Plan, PlanKind
 from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.timeline import Event
 from orchestrator.errors import OrchestratorError, suggest_retry
+
+_CHANGING_COMMANDS = {
+    PlanKind.RESTORE: "restore",
+    PlanKind.PUT_BACK: "put-back",
+    PlanKind.JOIN: "join",
+    PlanKind.WORKERS: "restart-workers",
+}
 
 
 class RunJournal:
@@ -103,6 +111,8 @@ def start_journal(cluster: Cluster, plan: Plan, attempt: str, past: Sequence[Eve
             "free some space, or set XDG_STATE_HOME to a directory with free space",
             suggest_retry(),
         ) from error
+    if command := _CHANGING_COMMANDS.get(plan.kind):
+        record_run(command, plan.inventory.cluster, plan.run)
     return journal
 
 

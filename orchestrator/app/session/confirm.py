@@ -5,6 +5,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import replace
 
+from orchestrator.adapters.screen.layout import print_warning
 from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.session.session import Session, refuse_wrong_name
@@ -34,16 +35,19 @@ async def confirm_plan(
     *,
     left_out: Sequence[Host] = (),
     shows_phases: bool = False,
+    reminder: str | None = None,
 ) -> None:
     """Print the plan, with every object of ``cost_rows`` by name, and require the cluster's name.
 
     ``saving`` is the command that plans a restore which loses less. The old disks of the masters in ``left_out`` must
-    be confirmed to be gone.
+    be confirmed to be gone. The ``reminder`` follows the plan.
     """
     with session.reporter.suspended():
         preview = replace(preview_plan(session, plan), rows=cost_rows or (), lists_objects=cost_rows is not None)
         preview = replace(preview, saving_step=saving, shows_phases=shows_phases, render=session.render)
         print_plan(stderr_console(), preview)
+        if reminder:
+            print_warning(stderr_console(), reminder)
         await confirm_name(plan.inventory.cluster, session.confirm, saving, _undestroyed(session, left_out))
 
 

@@ -12,6 +12,7 @@ from orchestrator.adapters.screen.layout import print_warning
 from orchestrator.adapters.screen.reporters import QuietReporter, make_reporter, stderr_console
 from orchestrator.adapters.ssh.scope import share_logins
 from orchestrator.adapters.stores.spool import Spool, private_spool
+from orchestrator.app.session.last_command import record_cluster
 from orchestrator.app.session.passwords import LoginPrompts
 from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.errors import NotConfirmedError, Render, render_nothing
@@ -96,6 +97,7 @@ class Session:
         inventory = self.declared or load_inventory(self.inventory_path or Path(DEFAULT_INVENTORY), self.reporter.note)
         inventory = inventory.leave_out(self.without or ()).without_members(self.gone or ())
         refuse_wrong_name(inventory.cluster, self.confirm)
+        record_cluster(inventory.cluster)  # after a wrong name, it is unclear which cluster was meant
         return inventory
 
     async def cluster(self, needs: Collection[str] | None = None) -> Cluster:

@@ -28,6 +28,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_plan, preview_plan
 from orchestrator.app.session.host_pods import read_host_pods
 from orchestrator.app.session.ids import laptop_name, new_attempt_name, new_run_id
+from orchestrator.app.session.last_command import read_last_command
 from orchestrator.app.session.old_workers import check_rollback_nodes, note_strangers, skip_strangers
 from orchestrator.app.session.plan_header import assemble_plan
 from orchestrator.app.session.refusals import refuse_blocked
@@ -72,13 +73,15 @@ from orchestrator.core.plans.volumes import describe_changed_hook
 from orchestrator.core.report.plan.overview import PlanPreview
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.choices import lacking_masters, with_choices_of, with_overrides_of
+from orchestrator.core.runs.last_command import describe_doubt
 from orchestrator.core.runs.markers import has_phase_started
 from orchestrator.core.runs.past import PastRun, RunHistory, describe_kept_runs, runs_finished_with
 from orchestrator.core.runs.pod_steps import due_steps
 from orchestrator.core.runs.status import is_released
 from orchestrator.core.runs.workers import may_have_restarted_workers
-from orchestrator.core.text import join_names, pluralize
+from orchestrator.core.text import format_age, join_names, pluralize
 from orchestrator.core.timeouts import SETTLE_WAIT_S
+from orchestrator.core.times import to_unix_time
 from orchestrator.engine.deadline import while_reachable
 from orchestrator.engine.pod_steps import read_replaced_pods
 from orchestrator.errors import (
@@ -88,6 +91,7 @@ from orchestrator.errors import (
     NotConfirmedError,
     OrchestratorError,
     RefusedError,
+    Task,
     UnreachableError,
     UsageError,
     suggest_command,
@@ -115,6 +119,7 @@ class PlannedUndo:
         overrides: The blockers that the operator has overridden.
         failed: The unfinished rollback of the same run that this rollback replaces.
         rollback_loss: What a rollback loses, if its target has restored a snapshot. None for any other undo.
+        reminder: The run that a `rollback` without an id has chosen, and its age.
     """
 
     plan: Plan
@@ -127,6 +132,7 @@ class PlannedUndo:
     failed: LoadedRun | None = None
     runs: Sequence[PastRun] = ()
     rollback_loss: RollbackLoss | None = None
+    reminder: str | None = None
 
     @property
     def latest(self) -> LoadedRun:
@@ -146,7 +152,8 @@ class UndoRequest:
 
 async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | PlanPreview:
     cluster = await connect_after_run(session)
-    planned = await plan_undo(cluster, request.kind, request.run, request.overrides)
+    is_confirmed = bool(session.confirm) and not request.dry_run
+    planned = await plan_undo(cluster, request.kind, request.run, request.overrides, is_confirmed=is_confirmed)
     chosen = ChosenRollback(planned.plan)
     if planned.rollback_loss and planned.target.plan.kind is PlanKind.RESTORE:
         # Without a prompt, Ctrl-C must fail the command: a script may continue with `rollback --confirm`.
@@ -163,12 +170,14 @@ async def undo_run(request: UndoRequest, session: Session) -> CompletedRun | Pla
         )
         chosen = await choose_rollback(wanted, session)
     if request.dry_run:
+        if planned.reminder:
+            session.warn(planned.reminder)
         # Without a run id, `finish` also deletes the files of earlier aborts and rollbacks. Adding the id to the
         # suggested command would make it do less than this plan.
         named = () if planned.other_runs and not request.run else (planned.latest.plan.run,)
         next_step = suggest_command(planned.kind, *named, override=(*planned.overrides, *chosen.overrides))
         return preview_plan(session, chosen.plan, next_step)
-    await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out)
+    await confirm_plan(session, chosen.plan, left_out=cluster.inventory.left_out, reminder=planned.reminder)
     if not session.confirm and await chosen.have_disks_moved(planned.target.cluster):  # a prompt can wait for hours
         problem = "a disk has moved since the plan was shown; nothing was changed"
         raise NotConfirmedError(problem, _suggest_again(planned), is_lasting=False)
@@ -218,12 +227,17 @@ async def _plan_fallback(cluster: Cluster, plan: Plan, error: OrchestratorError)
 
 
 async def plan_undo(
-    cluster: Cluster, command: UndoKind, run: str | None, overrides: frozenset[str] = frozenset()
+    cluster: Cluster,
+    command: UndoKind,
+    run: str | None,
+    overrides: frozenset[str] = frozenset(),
+    *,
+    is_confirmed: bool = False,
 ) -> PlannedUndo:
     """Plan an undo, without changing anything. Raises OrchestratorError if the undo is not possible.
 
     Without ``run``, the target is the run that has locked the masters. If there is no such run, `rollback` and
-    `finish` choose the newest run to which they apply.
+    `finish` choose the newest run to which they apply. ``is_confirmed``: nobody will review that choice.
     """
     kind = PlanKind(command)
     needs_history = kind in (PlanKind.ROLLBACK, PlanKind.FINISH)
@@ -232,11 +246,11 @@ async def plan_undo(
     if not needs_history or run or await lookup_run(cluster, None):
         target = _last_undo(run, runs) if kind is PlanKind.FINISH else run
         return await _plan_undo(cluster, kind, target, runs, overrides)
-    return await _plan_undo_of_newest(cluster, kind, history, overrides)
+    return await _plan_undo_of_newest(cluster, kind, history, overrides, is_confirmed=is_confirmed)
 
 
 async def _plan_undo_of_newest(
-    cluster: Cluster, kind: PlanKind, history: RunHistory, overrides: frozenset[str]
+    cluster: Cluster, kind: PlanKind, history: RunHistory, overrides: frozenset[str], *, is_confirmed: bool
 ) -> PlannedUndo:
     """Plan a `rollback` of the newest run in effect, or a `finish` of the newest one that has files left."""
     runs = history.runs
@@ -250,7 +264,8 @@ async def _plan_undo_of_newest(
     newest = candidates[0]
     _refuse_ambiguous_choice(kind, history, newest)
     if kind is PlanKind.ROLLBACK:
-        return await _plan_undo(cluster, kind, newest.plan.run, runs, overrides)
+        reminder = _review_choice(cluster, newest, runs, is_confirmed=is_confirmed)
+        return replace(await _plan_undo(cluster, kind, newest.plan.run, runs, overrides), reminder=reminder)
     for past in candidates:
         if past.finished_by or is_replacement(past.plan):  # an empty machine had no data to keep
             continue
@@ -258,6 +273,25 @@ async def _plan_undo_of_newest(
         with suppress(NothingLeftError):  # only the hosts know whether the files are still there
             return await _plan_undo(cluster, kind, past.plan.run, runs, overrides, sweeps=True)
     raise NothingLeftError(f"run {newest.plan.run} has nothing left to delete", suggest_command("runs"))
+
+
+def _review_choice(cluster: Cluster, newest: PastRun, runs: Sequence[PastRun], *, is_confirmed: bool) -> str | None:
+    """Return what a prompt says about the run. Without a prompt, raise RefusedError if another may be meant."""
+    plan = newest.plan
+    age = format_age(cluster.clock.time() - to_unix_time(plan.made_at_utc))
+    chosen = f"run {plan.run}, a {plan.kind} from {age} ago"
+    doubt = describe_doubt(read_last_command(cluster.inventory.cluster), newest, runs)
+    if doubt is None:
+        return None if is_confirmed else f"this undoes {chosen}"
+    if not is_confirmed:
+        return f"{doubt}; this undoes {chosen}"
+    error = RefusedError(f"{doubt}, so `rollback --confirm` needs a run's id", suggest_command("check"))
+    if not newest.finished_by:
+        error.tasks = (
+            Task(f"Only if you mean to undo {chosen}:", suggest_command("rollback", plan.run)),
+            Task("Otherwise there is nothing to roll back. See how the cluster is now:"),
+        )
+    raise error
 
 
 def _applies_to(kind: PlanKind, target: Plan) -> bool:

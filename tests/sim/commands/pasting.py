@@ -12,7 +12,7 @@ from harness.next_steps import all_commands, assert_next_steps, choices_of, cont
 from orchestrator.app.session.session import refuse_wrong_name
 from orchestrator.cli.choices import render
 from orchestrator.cli.exit import fail
-from orchestrator.cli.main import forget_awaited_runs_before
+from orchestrator.cli.main import record_command
 from orchestrator.errors import OrchestratorError
 from tests.sim.commands.shop import key_of
 
@@ -53,7 +53,7 @@ class Operator:
         if program == "kubectl":
             return self._kubectl(words)
         assert program == "orchestrator", line
-        forget_awaited_runs_before(words)
+        record_command(words)
         screen = await self._orchestrator(shlex.join(words))
         assert_next_steps(words, screen.code, screen.text)
         return screen
