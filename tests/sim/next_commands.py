@@ -6,6 +6,7 @@ from typing import cast
 
 from orchestrator.app.stored_runs.undo import UndoKind
 from orchestrator.cli.choices import Choices, apply_step
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.report.runs.result import next_command
 from orchestrator.errors import NextStep, suggest_command
 from tests.sim.clock import run_in_virtual_time
@@ -48,7 +49,7 @@ async def _next_step(world: World, session: LaptopSession) -> NextStep | None:
     """Return the command that the previous one suggested. After a laptop crash, the operator runs `status`."""
     await asyncio.sleep(TAKEOVER_AFTER_S)
     if session.result and session.plan:
-        step = next_command(session.plan, session.result)
+        step = next_command(session.plan, session.result, IN_RUNBOOK)
         return step if step.kind == "ours" else None  # a kubectl command only inspects the cluster
     step = session.error.next_step if session.error else suggest_command("status", session.run or RUN)
     if session.error and never_started(session.error):

@@ -20,6 +20,7 @@ from orchestrator.core.hosts.pods import PodListing, host_volume_words
 from orchestrator.core.hosts.trust import StartRequirements
 from orchestrator.core.inventory.declared import Policies, Restart, Units, Volumes, VolumesHook, WorkerPolicy
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
+from orchestrator.core.inventory.kubectl import KubectlCommand, kubectl_on
 from orchestrator.core.model.plan import Plan, PlanKind, StrategyName
 from orchestrator.core.plans.manual import cluster_token
 from orchestrator.core.plans.master import build_masters
@@ -205,6 +206,12 @@ def snapshot_facts(members: int = 3, *, size_bytes: int = 432_013_344) -> Snapsh
 def scripts() -> Scripts:
     """Return the product's host scripts, by file name."""
     return Scripts(read_templates())
+
+
+def kubectl(user: str = "ops", **settings) -> KubectlCommand:
+    """Return the command for master-1."""
+    master = inventory().masters[0].model_copy(update={"user": user, "kubectl": "/usr/bin/kubectl", **settings})
+    return kubectl_on(master, master.paths.kubeconfig, inventory().model_copy(update={"hosts": (master,)}))
 
 
 def plan(

@@ -18,6 +18,7 @@ from orchestrator.core.backups.catalog import (
 )
 from orchestrator.core.backups.schedule_status import read_schedule
 from orchestrator.core.hosts.parse_host import parse_run_lock
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import PLAN_FORMAT, parse_plan
 from orchestrator.core.plans.leave_out import leave_out
@@ -113,7 +114,7 @@ def test_older_plan_with_a_moved_disk_can_be_resumed(commit, number):
     assert (plan.format, plan.text) == (number, text)
     assert plan.can_run
     assert foreign_parts(plan, plan.inventory, builders.scripts()) == ()
-    assert "kubectl create" in release_lines(plan)[0][1]
+    assert "kubectl create" in release_lines(plan, IN_RUNBOOK)[0][1]
     assert leave_out(plan, ["master-2"]).sha256 != plan.sha256
 
 

@@ -19,8 +19,10 @@ from orchestrator.adapters.screen.layout import (
     print_rows,
     print_text,
 )
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.findings import group_hosts_by_message
+from orchestrator.core.report.output import with_placeholder_note
 from orchestrator.core.report.plan import overview as render
 from orchestrator.core.report.plan.parking import still_parked_lines
 from orchestrator.core.report.runs.history import RunList, kept_data_heading, kept_data_lines, run_rows
@@ -58,7 +60,7 @@ def print_status(console: Console, status: RunStatus | RunList) -> None:
         print_text(console, line, "  ")
     console.print()
     print_columns(console, _phase_rows(plan, status.records))
-    _print_parked_pods(console, status.parked_pods)
+    _print_parked_pods(console, status.parked_pods, status.kubectl)
     events = [event_line(event) for event in status.history if status.shows_history]
     if events:
         print_heading(console, "Journal on this laptop")
@@ -81,17 +83,17 @@ def print_runs(console: Console, runs: RunList) -> None:
         print_heading(console, kept_data_heading(run))
         print_pairs(console, kept_data_lines(run, runs.render))
     print_stopped_components(console, runs.down)
-    _print_parked_pods(console, runs.parked_pods)
+    _print_parked_pods(console, runs.parked_pods, runs.kubectl)
     if runs.diagnosis:
         print_diagnosis(console, runs.diagnosis, runs.render)
     elif runs.no_diagnosis:
         print_text(console, runs.no_diagnosis)
 
 
-def _print_parked_pods(console: Console, parked: Sequence[StillParked]) -> None:
+def _print_parked_pods(console: Console, parked: Sequence[StillParked], kubectl: KubectlCommand) -> None:
     if parked:
         console.print()
-        print_pairs(console, still_parked_lines(parked))
+        print_pairs(console, with_placeholder_note(still_parked_lines(parked, kubectl)))
 
 
 def _phase_rows(plan: Plan, records: RecordsByHost) -> Iterator[tuple[str, Text, Text]]:

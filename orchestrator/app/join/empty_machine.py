@@ -76,7 +76,11 @@ async def plan_replacement(
     new_master = plan_new_master(new, run, ignores_objections=ignores_objections)
     carried = carry_settings(new_master, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
-    findings = (*split, *check_replacement(new, cluster.inventory, peers), *check_new_master(new, expected, peers))
+    findings = (
+        *split,
+        *check_replacement(new, cluster.inventory, peers),
+        *check_new_master(new, expected, peers, cluster.inventory),
+    )
     passing, announced = await _pass_webhooks(cluster, new)
     findings = _refuse_blocked(cluster, new, (*findings, *announced, *check_safety_snapshot(peers.values())), overrides)
     healthy = build_masters(cluster.inventory.leave_out([host]), peers, run)

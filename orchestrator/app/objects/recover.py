@@ -35,7 +35,7 @@ from orchestrator.app.session.session import Session, refuse_wrong_name
 from orchestrator.app.snapshots import SnapshotRequest
 from orchestrator.core.changes.undo import narrow_by_labels
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.inventory.kubectl import KubectlCommand, from_this_laptop, kubectl_on, local_kubectl
 from orchestrator.core.objects.blockers import DeletedAgainError, refuse_deleted_again
 from orchestrator.core.objects.controllers import RBAC_RESOURCES, Object, covers, may_revive_controller, revived_rules
 from orchestrator.core.objects.created import CreatedObject, reason_to_keep, reason_to_keep_container
@@ -62,7 +62,7 @@ from orchestrator.core.objects.recovery import (
 from orchestrator.core.objects.requests import get_object_request
 from orchestrator.core.objects.resource_names import parse_selector
 from orchestrator.core.report.objects.recovery import NAME_A_SOURCE, RecoveryResult, describe_kept
-from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport
+from orchestrator.core.report.objects.undo import UndoReport
 from orchestrator.core.report.output import Export
 from orchestrator.core.text import join_names
 from orchestrator.engine.stop import interruption_error
@@ -252,9 +252,12 @@ async def _connect_api(request: RecoverRequest, session: Session) -> tuple[HostA
 
 def _kubectl_command(api: HostApiClient | Kubectl, request: RecoverRequest) -> KubectlCommand:
     if isinstance(api, Kubectl):
-        return KubectlCommand(("--kubeconfig", str(request.kubeconfig), "--context", api.context))
-    inventory = api.cluster.inventory
-    return KubectlCommand(("--kubeconfig", api.access.kubeconfig), SshRoute.to(inventory.host(api.host), inventory))
+        return local_kubectl(str(request.kubeconfig), api.context)
+    cluster = api.cluster
+    own = kubectl_on(cluster.inventory.host(api.host), api.access.kubeconfig, cluster.inventory)
+    if own.has_placeholder:
+        return cluster.kubectl(cluster.inventory)
+    return from_this_laptop(own, cluster.inventory, cluster.with_sudo_password)
 
 
 def _follow_up_options(request: RecoverRequest, snapshot: ReadableSnapshot) -> dict[str, Change]:

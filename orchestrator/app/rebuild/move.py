@@ -85,7 +85,7 @@ async def plan_move(
     successors = tuple(choose_serving_pair(each, archive.files[each.model], read) for each in move.successors)
     move = replace(move, successors=successors)
     files, issued = adapt_files(archive.files, move)
-    findings += tuple(check_successors(lost, move, machines, scan.nodes))
+    findings += tuple(check_successors(lost, move, machines, scan.nodes, inventory))
     stranded = sorted(find_stranded_volumes(move.gone_nodes, objects))
     findings += tuple(check_leftovers(_find_old_addresses(lost, move, files, objects), stranded))
     findings += tuple(_check_balancers(lost, move, files, archive))
@@ -93,7 +93,7 @@ async def plan_move(
     for machine in machines:
         if machine.host.name in issued:
             subjects = issued_subjects(machine.kubeadm.kubeadm_version)
-            for finding in check_bindings(machine.host.name, subjects, scan.settings.grants):
+            for finding in check_bindings(inventory, machine.host.name, subjects, scan.settings.grants):
                 remedy = f"install the kubeadm patch that the old masters had, or {finding.remedy}"
                 findings += (replace(finding, remedy=remedy),)
     planner = MovePlanner(lost, move)
@@ -113,7 +113,7 @@ async def check_provider_ids(
     for node in decode_objects(nodes):
         name = node["metadata"]["name"]
         if provider_id := node.get("spec", {}).get("providerID"):
-            findings.append(check_provider_id(lost[name], name, provider_id))
+            findings.append(check_provider_id(lost[name], name, provider_id, cluster.inventory))
     return tuple(findings)
 
 

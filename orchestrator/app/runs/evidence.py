@@ -45,7 +45,7 @@ async def collect_evidence(cluster: Cluster, plan: Plan, verified_hash: Verified
         if planned.host in facts_by_host
     ]
     evidence = replace(evidence, members=tuple(members))
-    return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
+    return await _with_object_counts(cluster, evidence, facts_by_host, plan)
 
 
 def _empty_evidence(plan: Plan) -> Evidence | None:
@@ -63,7 +63,7 @@ async def count_objects(cluster: Cluster, plan: Plan) -> Evidence | None:
         facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError as error:
         return replace(evidence, missing=(error.message,))
-    counted = await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
+    counted = await _with_object_counts(cluster, evidence, facts_by_host, plan)
     return replace(counted, stale=())
 
 
@@ -73,7 +73,7 @@ async def recount_objects(cluster: Cluster, plan: Plan, evidence: Evidence) -> E
         facts_by_host = await _observe_masters(cluster, plan)
     except OrchestratorError:
         return evidence
-    return await _with_object_counts(cluster, evidence, facts_by_host, plan.cost or Cost())
+    return await _with_object_counts(cluster, evidence, facts_by_host, plan)
 
 
 async def _observe_masters(cluster: Cluster, plan: Plan) -> dict[str, HostFacts]:
@@ -93,17 +93,18 @@ async def _query_member(
 
 
 async def _with_object_counts(
-    cluster: Cluster, evidence: Evidence, facts_by_host: Mapping[str, HostFacts], cost: Cost
+    cluster: Cluster, evidence: Evidence, facts_by_host: Mapping[str, HostFacts], plan: Plan
 ) -> Evidence:
     """Return the evidence with the object counts, and with the objects that have not been renewed since the restore."""
     member = newest_serving_member(facts_by_host)
     if member is None or member.member.config is None:
         return replace(evidence, missing=("no member responds to clients: objects not counted",))
+    cost = plan.cost or Cost()
     key_statistics = KeyStatistics(cost.prefix, evidence.revision)
     try:
         await read_live_keys(cluster, member, "counting", key_statistics.add)
     except ResponseError as error:
         return replace(evidence, missing=(f"cannot read the keys of {member.host}: {error}",))
     reached = {host.node for host in cluster.inventory.hosts if host.name in cluster.remotes}
-    stale = key_statistics.stale_objects(member, reached)
+    stale = key_statistics.stale_objects(member, cluster.kubectl(plan.inventory), reached)
     return replace(evidence, resources=key_statistics.resource_counts(cost.counts), stale=stale)

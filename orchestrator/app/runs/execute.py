@@ -172,15 +172,15 @@ async def _with_applications(
     if not completed.plan.kind.replaces_data or completed.result.are_restarts_withheld:
         return completed
     if completed.plan.leaves_no_quorum:
-        unconfirmed = unhealthy_error(None) if options.require_healthy else None
+        unconfirmed = unhealthy_error(None, completed.kubectl) if options.require_healthy else None
         if unconfirmed:
-            unconfirmed.next_step = next_command(completed.plan, completed.result)
+            unconfirmed.next_step = next_command(completed.plan, completed.result, completed.kubectl)
         return replace(completed, error=completed.error or unconfirmed)
     health = await check_applications(cluster, completed, disks)
     error = completed.error
     if error is None and options.require_healthy:
-        error = required_health_error(completed.plan, health)
-    error = error or waiting_error(completed.plan, health)
+        error = required_health_error(completed.plan, health, completed.kubectl)
+    error = error or waiting_error(completed.plan, health, completed.kubectl)
     return replace(completed, health=health, error=error)
 
 
@@ -245,6 +245,8 @@ async def _run_attempt(
         if workers.replanned:  # it has the Node names that the workers have reported
             plan = replace(plan, inventory=workers.replanned.inventory).with_stored_bytes(plan.text)
         completed = CompletedRun(plan, coordinator.result, 0.0, served=check.result, error=error)
+        down = (*completed.late_masters, *coordinator.result.down)
+        completed = replace(completed, kubectl=cluster.kubectl(plan.inventory, down))
         if not coordinator.result.are_restarts_withheld:
             departed = {host.node for host in plan.inventory.hosts_with_role(Role.DEPARTED)} & disks.absent_nodes
             completed = await _with_evidence(cluster, completed, sorted(departed.union(disks.departed_nodes)))
@@ -381,7 +383,7 @@ async def _with_evidence(cluster: Cluster, completed: CompletedRun, departed: Se
         reason = f"pods with old watches on {join_names(unresponsive)}: no response"
         served = replace(served, unchecked=(*served.unchecked, reason))
     completed.result.old_pods = old_pods
-    error = completed.error or api_error(served) or old_pods_error(old_pods)
+    error = completed.error or api_error(served, completed.kubectl) or old_pods_error(old_pods)
     return replace(completed, evidence=evidence, served=served, error=error)
 
 

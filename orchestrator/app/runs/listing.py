@@ -67,7 +67,9 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
     if run_and_plan is None:
         diagnosing = optional(diagnose_control_plane(cluster, read_history), timeouts.DIAGNOSIS_S)
         runs, diagnosis = await gather(list_runs(RECENT_RUN_COUNT, session), diagnosing)
-        runs = replace(runs, parked_pods=await find_parked_after_runs(cluster, runs.history.runs))
+        if restore := _restore_in_effect(runs.history.runs):  # it may have left pods parked for a skipped worker
+            parked = await find_parked_pods(cluster, restore, is_open=False)
+            runs = replace(runs, parked_pods=parked, kubectl=cluster.kubectl(restore.inventory))
         if isinstance(diagnosis, Unavailable):
             return replace(runs, no_diagnosis=f"The cluster's health is unknown: {diagnosis.reason}.")
         return replace(runs, diagnosis=diagnosis)
@@ -92,6 +94,7 @@ async def read_status(run: str | None, session: Session) -> RunStatus | RunList:
         unreachable=tuple(sorted(cluster.connections.failures)),
         shows_history=bool(session.verbose),
         parked_pods=await parked_in_run(cluster, state, plan),
+        kubectl=cluster.kubectl(plan.inventory, late_masters(plan, state.records)),
     )
 
 
@@ -204,9 +207,8 @@ async def find_parked_pods(
     return tuple(StillParked(pod, "it may be parked: no API server responds") for pod in planned_pods(plan))
 
 
-async def find_parked_after_runs(cluster: Cluster, runs: Sequence[PastRun]) -> tuple[StillParked, ...]:
-    """Return the pods that the restore in effect has left parked for a worker that was skipped."""
+def _restore_in_effect(runs: Sequence[PastRun]) -> Plan | None:
     for run in runs:
         if run.plan.kind.replaces_data and not run.undone_by:
-            return await find_parked_pods(cluster, run.plan, is_open=False)
-    return ()
+            return run.plan
+    return None

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from orchestrator.app.runs.evidence import count_objects, recount_objects
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
@@ -64,7 +65,7 @@ class ControlPlaneCheck:
         reporter = cluster.reporter
         reporter.phase(VERIFY_LABEL, "check that the API servers serve the restored data", tuple(scripts))
         self.result = await self._poll(cluster, scripts, verified_hash)
-        if error := api_error(self.result):
+        if error := api_error(self.result, self.cluster.kubectl(self.plan.inventory)):
             advice = "fix that, then run `resume` to restart the workers; `restart-workers` requires only /readyz"
             return UnverifiedError(with_advice(error.message, advice), suggest_resume(self.plan.run))
         if self.result.fully_queried:
@@ -209,7 +210,7 @@ async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerRespon
     return read_api_responses(host, output.text)
 
 
-def api_error(served: ApiCheckResult | None) -> UnverifiedError | None:
+def api_error(served: ApiCheckResult | None, kubectl: KubectlCommand) -> UnverifiedError | None:
     """Return the error to raise if the API servers failed their check, or else None.
 
     The error suggests a command that investigates the first failure.
@@ -218,7 +219,7 @@ def api_error(served: ApiCheckResult | None) -> UnverifiedError | None:
         return None
     failures = "; ".join(truncate_list([str(failure) for failure in served.failures]))
     return UnverifiedError(
-        f"etcd's data is verified, but the Kubernetes API check failed: {failures}", served.next_step
+        f"etcd's data is verified, but the Kubernetes API check failed: {failures}", served.next_step(kubectl)
     )
 
 

@@ -98,7 +98,7 @@ async def run_preflight(
         settings = replace(settings, backup_versions=recorded_kubernetes_versions(backup_metadata, snapshot))
         versions = check_snapshot_version(settings, cluster.inventory, observation.facts_by_host, cluster.distro)
         restored = (facts for name, facts in observation.facts_by_host.items() if name not in left_out)
-        bindings = check_snapshot_bindings(restored, settings.grants)
+        bindings = check_snapshot_bindings(cluster.inventory, restored, settings.grants)
         findings += tuple(apply_overrides(finding, overrides) for finding in (*versions, *bindings))
     if snapshot and backup_metadata.strip():
         metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)

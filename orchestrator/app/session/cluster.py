@@ -16,6 +16,7 @@ from orchestrator.app.session.terminal import is_asking, stop_on_signals
 from orchestrator.core.hosts.completion import complete_inventory, overruled_runtime_warnings
 from orchestrator.core.hosts.distro import AssumedFiles, Distro
 from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inventory, Role
+from orchestrator.core.inventory.kubectl import KubectlCommand, choose_kubectl, from_this_laptop
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command, Failure, Output
 from orchestrator.core.model.plan import Plan
@@ -95,12 +96,25 @@ class Cluster:
     present_authorities: asyncio.Task[str | None] | None = None
     deadline: SharedDeadline = field(default_factory=SharedDeadline)
     sudo_checked: set[str] = field(default_factory=set)  # the hosts that `warn_of_sudo_log` has queried
+    with_sudo_password: Collection[str] = ()
     _known: KnownFacts = field(default_factory=KnownFacts)
 
     @property
     def remotes(self) -> Mapping[str, Remote]:
         """The connected hosts, by name. A later login adds to this mapping."""
         return self.connections.remotes
+
+    def kubectl(self, planned: Inventory, down: Collection[str] = ()) -> KubectlCommand:
+        """Return how the operator runs kubectl now, after a run with the inventory ``planned``."""
+        planned_hosts = {host.name for host in planned.hosts_to_stop}
+        own_hosts = {host.name for host in self.inventory.hosts_to_stop}
+        responding = planned_hosts & own_hosts & self.remotes.keys()
+        responding -= {*self.late, *self.connections.failures, *down}
+        others = (planned_hosts | own_hosts) - responding
+        chosen = choose_kubectl(planned, others)
+        if chosen.has_placeholder:  # a plan before format 20 does not say which masters have kubectl
+            chosen = choose_kubectl(self.inventory, others)
+        return from_this_laptop(chosen, self.inventory, self.with_sudo_password)
 
     async def connect(self, hosts: Iterable[str], *, are_needed: bool = True) -> None:
         """Connect to the hosts that are untried or unresponsive. Wait only briefly unless they ``are_needed``."""
@@ -325,9 +339,10 @@ async def open_cluster(
         deferred_roles.add(Role.WORKER)
     names = [host.name for host in inventory.hosts if host.role not in deferred_roles and host.name not in late_outputs]
     stop = StopState()
+    passwords = SudoPasswords(inventory, reporter)
     with stop_on_signals(stop):
         async with ConnectionPool(
-            inventory, templates, SudoPasswords(inventory, reporter).password_for, timeouts=timeouts, note=reporter.note
+            inventory, templates, passwords.password_for, timeouts=timeouts, note=reporter.note
         ) as pool:
             connections = Connections()
             cluster = Cluster(
@@ -348,6 +363,7 @@ async def open_cluster(
                 started_s=started_s,
                 inventory_path=inventory_path,
                 render=render,
+                with_sudo_password=passwords.asking_hosts,
                 deadline=SharedDeadline(
                     timeouts.factor * WORKERS_S, connections.remotes, lambda host: is_asking() or pool.is_held_up(host)
                 ),

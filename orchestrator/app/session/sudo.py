@@ -36,10 +36,12 @@ class SudoPasswords:
         self._inventory = inventory
         self._shared: dict[str, str] = {}  # by user
         self._last = ""
+        self.asking_hosts: set[str] = set()
 
     async def password_for(self, name: str) -> str:
         """Return the password for this host. Raises LoginError."""
         host = self._inventory.host(name)
+        self.asking_hosts.add(name)
         if location := os.environ.get(PASSWORD_FILE_ENV_VAR):
             return read_password(self._password_file(Path(location), host), "sudo")
         if host.sudo is not Sudo.PASSWORD:

@@ -179,12 +179,13 @@ def _describe_changes(cluster: Cluster, plan: Plan, current_facts: tuple[MasterF
 def _comparable_inventory(inventory: Inventory, ignored: Collection[str]) -> str:
     """Return the inventory as canonical JSON, without the fields that may vary although nothing has changed.
 
-    The paths of SSH files differ between laptops. The Node name and the kubeconfig are discovered on each host, and may
-    differ between two queries.
+    The paths of SSH files differ between laptops. The Node name, the kubeconfigs and kubectl are discovered on each
+    host, and may differ between two queries.
     """
-    hosts = tuple(
-        replace(host, key=None, known_hosts=(), config=None, node="", paths=replace(host.paths, kubeconfig=""))
-        for host in inventory.hosts
-        if host.name not in ignored
-    )
-    return canonical_json(replace(inventory, hosts=hosts))
+    hosts = []
+    for host in inventory.hosts:
+        if host.name not in ignored:
+            portable = replace(host, key=None, known_hosts=(), config=None)
+            paths = replace(host.paths, kubeconfig="")
+            hosts.append(replace(portable, node="", paths=paths, kubectl="", admin_kubeconfig=""))
+    return canonical_json(replace(inventory, hosts=tuple(hosts)))

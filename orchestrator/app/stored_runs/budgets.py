@@ -45,7 +45,7 @@ async def find_broken_budgets(
     cluster.reporter.note("reading the PodDisruptionBudgets")
     findings = await optional(_ask_any_master(cluster, plan, facts_by_host), _LIMIT_S)
     if isinstance(findings, Unavailable):
-        return (unread_budgets_finding(findings.reason),)
+        return (unread_budgets_finding(findings.reason, cluster.kubectl(plan.inventory)),)
     return findings
 
 
@@ -62,7 +62,7 @@ async def _ask_any_master(cluster: Cluster, plan: Plan, facts_by_host: Mapping[s
             reason = str(error)
             continue
         return tuple(check_budgets(budgets, pods, batch_by_node(plan)))
-    return (unread_budgets_finding(reason),)
+    return (unread_budgets_finding(reason, cluster.kubectl(plan.inventory)),)
 
 
 async def _read_budgets(api: RestoredApi) -> list[Budget]:

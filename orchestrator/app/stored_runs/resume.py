@@ -57,8 +57,9 @@ async def continue_run(session: Session, cluster: Cluster, run: str | None, atte
     if ended_before_replacement(plan, state):
         cluster.reporter.note(f"run {plan.run} is complete: there is nothing to resume")
         total_s = cluster.clock.steady_time() - cluster.started_s
-        error = unhealthy_error(None) if attempt.options.require_healthy else None
-        return CompletedRun(loaded.plan, RunResult(), total_s, error=error)
+        kubectl = cluster.kubectl(plan.inventory)
+        error = unhealthy_error(None, kubectl) if attempt.options.require_healthy else None
+        return CompletedRun(loaded.plan, RunResult(), total_s, error=error, kubectl=kubectl)
     if snapshot := describe_run_snapshot(plan):
         cluster.reporter.note(f"run {plan.run} restores {snapshot}")
     # A master could have forged a plan that this laptop has never executed. And the current inventory may have more

@@ -7,8 +7,12 @@ app/phases/certs/certlist.go, and kubernetes/kubernetes#138957.
 from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
+from orchestrator.core.hosts.completion import SUPER_ADMIN
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.trust import CertificateSubject
+from orchestrator.core.inventory.declared import Paths
+from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.inventory.kubectl import choose_kubectl, kubectl_on
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.etcd.versions import split_version
@@ -26,9 +30,9 @@ class _Binding(NamedTuple):
     grant: Grant
 
     @property
-    def command(self) -> str:
+    def creation(self) -> tuple[str, ...]:
         role, kind, subject = self.grant
-        return f"kubectl create clusterrolebinding {self.name} --clusterrole={role} --{kind.lower()}={subject}"
+        return "create", "clusterrolebinding", self.name, f"--clusterrole={role}", f"--{kind.lower()}={subject}"
 
 
 _FOR_ADMINS = _Binding(_ADMINS, Grant("cluster-admin", "Group", _ADMINS))
@@ -46,13 +50,20 @@ def issued_subjects(kubeadm_version: str) -> tuple[CertificateSubject, ...]:
     return (admin, CertificateSubject(_KUBELET_CLIENT, (_ADMINS,)))
 
 
-def check_snapshot_bindings(hosts: Iterable[HostFacts], grants: Collection[Grant]) -> Iterator[Finding]:
+def check_snapshot_bindings(
+    inventory: Inventory, hosts: Iterable[HostFacts], grants: Collection[Grant]
+) -> Iterator[Finding]:
     for facts in hosts:
-        yield from check_bindings(facts.host, facts.needs.subjects, grants)
+        yield from check_bindings(inventory, facts.host, facts.needs.subjects, grants)
 
 
 def check_bindings(
-    host: str, subjects: Iterable[CertificateSubject], grants: Collection[Grant], *, is_live: bool = False
+    inventory: Inventory,
+    host: str,
+    subjects: Iterable[CertificateSubject],
+    grants: Collection[Grant],
+    *,
+    is_live: bool = False,
 ) -> Iterator[Finding]:
     """``grants`` are the snapshot's, or the running cluster's. Every cluster has some, so empty means unknown."""
     data = "the cluster" if is_live else "the snapshot"
@@ -66,7 +77,7 @@ def check_bindings(
             use = "`kubectl logs` and `exec`"
             if _FOR_KUBELET.grant.role in roles:
                 continue
-        repair = _describe_repair(binding, is_live=is_live)
+        repair = _describe_repair(binding, inventory, host, is_live=is_live)
         if not grants or roles - _WEAK_ROLES:  # a role of the operator's own may be enough
             what = f"whether {data} grants the permissions for {use}"
             yield unchecked(Check.ROLE_BINDING, host, what, f"if you get `Forbidden` afterwards, {repair}")
@@ -89,11 +100,11 @@ def _roles_of(subject: CertificateSubject, grants: Iterable[Grant]) -> set[str]:
     return {grant.role for grant in grants if (grant.kind, grant.name) in names}
 
 
-def _describe_repair(binding: _Binding, *, is_live: bool) -> str:
-    if is_live or binding is _FOR_KUBELET:
-        return f"run `{binding.command}`"
+def _describe_repair(binding: _Binding, inventory: Inventory, host: str, *, is_live: bool) -> str:
+    if is_live:
+        return f"run {choose_kubectl(inventory).in_sentence(*binding.creation)}"
+    if binding is _FOR_KUBELET:
+        return f"run {kubectl_on(inventory.host(host), Paths().kubeconfig, inventory).in_sentence(*binding.creation)}"
     # admin.conf cannot give itself rights, and only the first master has a super-admin.conf.
-    return (
-        f"run `{binding.command} --kubeconfig=/etc/kubernetes/super-admin.conf` on a master; "
-        "`kubeadm init phase kubeconfig super-admin` creates that file"
-    )
+    command = kubectl_on(inventory.host(host), SUPER_ADMIN, inventory).in_sentence(*binding.creation)
+    return f"run {command}; it needs {SUPER_ADMIN}, which `kubeadm init phase kubeconfig super-admin` creates on {host}"

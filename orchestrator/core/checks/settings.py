@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from orchestrator.core.hosts.distro import Distro
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory, Role
+from orchestrator.core.inventory.kubectl import choose_kubectl
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked
 from orchestrator.core.settings.snapshot import SnapshotSettings
@@ -96,7 +97,8 @@ def check_kubelet_versions(
             yield block(Check.KUBELET_NEWER, host.name, what, remedy, can_override=True)
     if unknown:
         what = f"whether kubelet is newer than the API server on {printable(join_names(sorted(unknown)))}"
-        yield unchecked(Check.KUBELET_NEWER, "", what, "afterwards, compare the versions in `kubectl get nodes`")
+        listing = choose_kubectl(inventory).in_sentence("get", "nodes")
+        yield unchecked(Check.KUBELET_NEWER, "", what, f"afterwards, compare the versions in {listing}")
 
 
 def should_restore_settings(recorded: tuple[str, ...], hosts: Collection[HostFacts]) -> bool:

@@ -8,16 +8,17 @@ from orchestrator.core.hosts.etcdctl import ROOT_USER, etcdctl_advice
 from orchestrator.core.hosts.host_facts import HostFacts, LiveMember, member_key
 from orchestrator.core.hosts.network import url_host
 from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, choose_kubectl, patch_text
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, unchecked, warn
 from orchestrator.core.model.rebuild import Move
 from orchestrator.core.model.replay import UNCONFIRMED_TRANSACTION
-from orchestrator.core.text import join_names, shell_line
+from orchestrator.core.text import join_names
 from orchestrator.etcd.snapshot import ParsedSnapshot, SnapshotFacts, SnapshotMember
 from orchestrator.kubernetes.contents import Contents
 from orchestrator.kubernetes.registry import api_resource
 
-_PAUSE_PATCH = '{"spec":{"paused":true}}'
+_PAUSE = ("--type=merge", "-p", patch_text({"spec": {"paused": True}}))
 _LOCAL_VOLUME_DRIVERS = ("local", "hostPath")
 
 
@@ -147,9 +148,9 @@ def _check_cluster_api(snapshot: SnapshotFacts) -> Iterator[Finding]:
     """Warn that Cluster API's health checks would replace masters during the outage."""
     for namespace, _, name in (cluster.rpartition("/") for cluster in snapshot.managed_by):
         what = "Cluster API manages these Nodes: unless the Cluster is paused, it replaces masters during the outage"
-        pause = ("kubectl", "patch", "cluster", name, "-n", namespace or "default", "--type=merge", "-p")
+        pause = WITHOUT_MASTER.line("patch", f"cluster/{name}", "-n", namespace or "default", *_PAUSE)
         remedy = (
-            f"in the management cluster, run: {shell_line((*pause, _PAUSE_PATCH))}; if this cluster manages itself, "
+            f"with the management cluster's context for CONTEXT, run: {pause}; if this cluster manages itself, "
             "the restore reverts the pause, so run that again as soon as the API responds; "
             "set it to false once the Machines match the Nodes"
         )
@@ -209,9 +210,10 @@ def _old_machine_references(inventory: Inventory, contents: Contents) -> Iterato
         "if these machines are gone, update those ConfigMaps, or use `restore --with-secrets` on empty machines",
     )
     if unknown_nodes := sorted(set(contents.nodes) - {host.node for host in inventory.hosts}):
+        deletion = choose_kubectl(inventory).in_sentence("delete", "node", "NAME")
         yield (
             f"the snapshot has Nodes that the inventory lacks: {join_names(unknown_nodes)}",
-            "delete those that stay NotReady, so that their pods move: kubectl delete node NAME",
+            f"delete those that stay NotReady, so that their pods move: {deletion}",
         )
     if hooks := sorted({hook.configuration for hook in contents.webhooks if hook.failure_policy != "Ignore"}):
         yield (

@@ -22,6 +22,7 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.network import is_loopback, url_host
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.inventory.inventory import Host, Role
+from orchestrator.core.inventory.kubectl import KubectlCommand, host_kubectl
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.text import pluralize, shell_line
 
@@ -272,7 +273,8 @@ class _HostServices:
         if unavailable is None:
             return Service(ServiceKind.API_SERVICES, self.host.name, None)
         kubeconfig = find_kubeconfig(self.host, self.facts) or self.host.paths.kubeconfig
-        kubectl = ("kubectl", "--kubeconfig", kubeconfig) if self.host_health.has_kubectl else ()
+        program = self.facts.machine.kubectl
+        kubectl = host_kubectl(program, kubeconfig) if program else None
         fault = find_api_fault(unavailable, kubectl)
         return Service(ServiceKind.API_SERVICES, self.host.name, fault is None, fault)
 
@@ -299,8 +301,8 @@ def find_pod_fault(subject: Subject, pod: PodReport) -> Cause | None:
     return Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
 
 
-def find_api_fault(apis: Sequence[UnavailableApi], kubectl: Sequence[str]) -> Cause | None:
-    """``kubectl`` is how to call it on the host; empty if the host has none."""
+def find_api_fault(apis: Sequence[UnavailableApi], kubectl: KubectlCommand | None) -> Cause | None:
+    """``kubectl`` is how to call it on the host; None if the host has none."""
     overdue = [api for api in apis if api.unavailable_s >= _START_S]
     if not overdue:
         return None
@@ -309,5 +311,5 @@ def find_api_fault(apis: Sequence[UnavailableApi], kubectl: Sequence[str]) -> Ca
     if others:
         summary += f", along with {pluralize(len(others), 'other')}"
     remedy = f"repair the backend of the Service {first.service}; if that was uninstalled, delete the APIService"
-    commands = (shell_line((*kubectl, "describe", f"apiservice/{first.name}")),) if kubectl else ()
+    commands = (kubectl.call("describe", f"apiservice/{first.name}"),) if kubectl else ()
     return Cause(f"{summary}, so namespaces cannot be deleted", remedy, commands, Outlook.UNKNOWN)

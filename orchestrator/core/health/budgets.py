@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from orchestrator.core.health.lists import Object, name_of
 from orchestrator.core.health.statuses import find_condition
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked, warn
 from orchestrator.core.model.plan import Plan
@@ -78,6 +79,6 @@ def check_budgets(
         yield warn(Check.DISRUPTION_BUDGET, "", what + ", ".join(truncate_list(broken)), remedy)
 
 
-def unread_budgets_finding(reason: str) -> Finding:
+def unread_budgets_finding(reason: str, kubectl: KubectlCommand) -> Finding:
     what = f"which PodDisruptionBudgets the restart will break: {reason}"
-    return unchecked(Check.DISRUPTION_BUDGET, "", what, "see `kubectl get pdb --all-namespaces`")
+    return unchecked(Check.DISRUPTION_BUDGET, "", what, f"see {kubectl.in_sentence('get', 'pdb', '--all-namespaces')}")

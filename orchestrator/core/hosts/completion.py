@@ -1,4 +1,4 @@
-"""Complete an inventory with what only the hosts know: their container runtime, Node name and kubeconfig.
+"""Complete an inventory with what only the hosts know: their container runtime, Node name, kubeconfig and kubectl.
 
 A plan contains the completed inventory, so that resuming or undoing a restore uses the same values.
 """
@@ -17,7 +17,8 @@ from orchestrator.core.text import join_names
 NodeAddresses = Mapping[str, str]
 """The internal address of each Node, by Node name. The address is empty if the Node has none."""
 
-_SUPER_ADMIN, _ROOT_KUBECONFIG = "/etc/kubernetes/super-admin.conf", "/root/.kube/config"
+SUPER_ADMIN = "/etc/kubernetes/super-admin.conf"
+_ROOT_KUBECONFIG = "/root/.kube/config"
 
 
 def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFacts], nodes: NodeAddresses) -> Inventory:
@@ -30,22 +31,32 @@ def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFac
         nodes_by_address.setdefault(address, []).append(name)
     hosts = []
     for host in inventory.hosts:
+        if host.role is Role.BASTION:
+            hosts.append(host)
+            continue
         facts = facts_by_host.get(host.name) or HostFacts(host.name)
-        hosts.append(
-            host
-            if host.role is Role.BASTION
-            else replace(
-                host,
-                node=_find_node_name(host, facts, nodes, nodes_by_address),
-                units=_with_runtime(host.units, runtime_unit(host, facts)),
-                paths=replace(host.paths, kubeconfig=find_kubeconfig(host, facts) or host.paths.kubeconfig),
-            )
+        completed = replace(
+            host,
+            node=_find_node_name(host, facts, nodes, nodes_by_address),
+            units=_with_runtime(host.units, runtime_unit(host, facts)),
+            paths=replace(host.paths, kubeconfig=find_kubeconfig(host, facts) or host.paths.kubeconfig),
         )
+        if host.role in (Role.MASTER, Role.API) and host.name in facts_by_host:
+            admin_kubeconfig = _find_admin_kubeconfig(host, facts)
+            completed = replace(completed, kubectl=facts.machine.kubectl, admin_kubeconfig=admin_kubeconfig)
+        hosts.append(completed)
     return replace(inventory, hosts=tuple(hosts))
 
 
+def _find_admin_kubeconfig(host: Host, facts: HostFacts) -> str:
+    """Skip the controller-manager's kubeconfig, which lacks write access, and root's, whose context anyone switches."""
+    found = find_kubeconfig(host, facts)
+    controller_manager = facts.pod_flags(ControlPlaneComponent.CONTROLLER_MANAGER).get("kubeconfig")
+    return "" if found in (controller_manager, _ROOT_KUBECONFIG) else found
+
+
 def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
-    """Fill in the runtimes and Node names that hosts cannot report while their services are stopped.
+    """Fill in the runtimes, Node names and kubeconfigs that hosts cannot report while their services are stopped.
 
     The values come from ``planned``, which is the inventory of a previous plan.
     """
@@ -57,7 +68,8 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
         shows_runtime = facts.kubelet.runtime and not facts.markers.hold
         units = host.units if shows_runtime else _with_runtime(host.units, planned_host.units.runtime)
         node = host.node if is_node_name_known(host, facts) else planned_host.node
-        hosts.append(replace(host, node=node, units=units))
+        admin_kubeconfig = host.admin_kubeconfig or planned_host.admin_kubeconfig
+        hosts.append(replace(host, node=node, units=units, admin_kubeconfig=admin_kubeconfig))
     return replace(inventory, hosts=tuple(hosts))
 
 
@@ -133,17 +145,15 @@ def kubeconfig_candidates(host: Host, facts: HostFacts) -> tuple[str, ...]:
     """
     if host.paths.kubeconfig != Paths().kubeconfig:
         return (host.paths.kubeconfig,)
-    flags = dict(
-        flag for pod in facts.pods if pod.component is ControlPlaneComponent.CONTROLLER_MANAGER for flag in pod.flags
-    )
-    others = (_SUPER_ADMIN, flags.get("kubeconfig", ""), _ROOT_KUBECONFIG)
+    flags = facts.pod_flags(ControlPlaneComponent.CONTROLLER_MANAGER)
+    others = (SUPER_ADMIN, flags.get("kubeconfig", ""), _ROOT_KUBECONFIG)
     return (host.paths.kubeconfig, *filter(is_host_path, others))
 
 
 def admin_kubeconfigs(host: Host) -> tuple[str, ...]:
     """Return the kubeconfigs that may allow writes, the best first. One that the inventory names is the only one."""
     is_declared = host.paths.kubeconfig != Paths().kubeconfig
-    return (host.paths.kubeconfig,) if is_declared else (host.paths.kubeconfig, _SUPER_ADMIN, _ROOT_KUBECONFIG)
+    return (host.paths.kubeconfig,) if is_declared else (host.paths.kubeconfig, SUPER_ADMIN, _ROOT_KUBECONFIG)
 
 
 def find_kubeconfig(host: Host, facts: HostFacts) -> str:

@@ -170,6 +170,7 @@ class MachineFacts:
         clock_offset_s: A lower bound on how far the host's clock is ahead of the operator's; NaN if it was unreadable.
         boot_s: How long the last boot took, if systemd knows.
         missing_tools: The commands that were looked for but are not on the PATH.
+        kubectl: The path of kubectl, or an empty string.
         kills_user_processes: Whether logind kills a user's processes at logout.
         live_restore: Whether Docker leaves containers running when it stops.
         units_sha256: One checksum over the files of those units, for detecting a change after a plan was made.
@@ -191,6 +192,7 @@ class MachineFacts:
     clock_offset_s: float = 0.0
     boot_s: float | None = None
     missing_tools: frozenset[str] = frozenset()
+    kubectl: str = ""
     systemd: bool = False
     kills_user_processes: bool = False
     live_restore: bool = False

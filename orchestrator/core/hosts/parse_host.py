@@ -58,11 +58,13 @@ def parse_boot_s(text: str) -> float | None:
 
 def read_basics(host: Host, facts: Mapping[str, str], clock_offset_s: float) -> HostFacts:
     """Parse the output of `templates/host/lib/facts/host_facts.sh`, for a host of any role."""
+    kubectl = facts.get("kubectl", "").strip()
     machine = MachineFacts(
         hostname=facts.get("hostname", "").strip(),
         clock_offset_s=clock_offset_s,
         boot_s=parse_boot_s(facts.get("boot_times", "")),
         missing_tools=frozenset(facts.get("missing_tools", "").split()),
+        kubectl=kubectl if is_host_path(kubectl) else "",
         systemd="systemd" in facts and facts["systemd"].strip() == "yes",
         kills_user_processes="=yes" in facts.get("kill_user_processes", ""),
         own_addresses=(own := parse_own_addresses(facts.get("fib_trie", ""), facts.get("if_inet6", ""))),

@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from orchestrator.core.inventory.declared import Sudo
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.text import quote_readably, shell_line
@@ -21,7 +22,17 @@ def suggest_on_host(name: str, commands: Sequence[str], inventory: Inventory) ->
 def line_on_host(name: str, command: str, inventory: Inventory) -> str:
     """Return the line for a pipeline. It has no terminal, which would garble binary output."""
     host = inventory.host(name)
-    return f"{shell_line(SshRoute.to(host, inventory).argv())} {_for_ssh(_as_root(command, host))}"
+    return f"{_login(host, inventory)} {_for_ssh(_as_root(command, host))}"
+
+
+def terminal_line_on_host(name: str, command: str, inventory: Inventory) -> str:
+    """Return a line with a terminal, at which sudo can ask for a password."""
+    host = inventory.host(name)
+    return f"{_login(host, inventory, '-t')} {_for_ssh(_as_root(command, host))}"
+
+
+def _login(host: Host, inventory: Inventory, *options: str) -> str:
+    return " ".join(map(quote_readably, SshRoute.to(host, inventory).argv(*options)))
 
 
 def edit_command(paths: Sequence[str]) -> str:
@@ -40,7 +51,9 @@ def suggest_on_hosts(commands: Mapping[str, Sequence[str]], inventory: Inventory
 
 def _as_root(command: str, host: Host) -> str:
     """Use sh, because sudoers need not allow any other program."""
-    return command if host.user == "root" else f"sudo sh -c {quote_readably(command)}"
+    if host.user == "root" or host.sudo is Sudo.NEVER:
+        return command
+    return f"sudo sh -c {quote_readably(command)}"
 
 
 def _for_ssh(command: str) -> str:

@@ -5,11 +5,14 @@ The operator writes an `InventoryDocument`, with settings for all hosts, for a g
 default. No field holds a password, so an inventory, and any plan that contains it, is safe to show.
 """
 
+import operator
 from collections.abc import Collection, Mapping
 from copy import replace
 from enum import StrEnum
 from functools import cached_property
 from typing import Any, Literal, Self, override
+
+from pydantic import Field
 
 from orchestrator.core.inventory.declared import Policies, Restart, Settings, WorkerPolicy
 from orchestrator.core.inventory.defaults import one_at_a_time
@@ -61,7 +64,8 @@ _ROLE_WHEN_EXCLUDED = {
 class Host(Settings):
     """One machine with every setting resolved.
 
-    ``name`` is the host's name in the inventory, and ``node`` is the name of its Kubernetes Node.
+    ``name`` is the host's name in the inventory, and ``node`` is the name of its Kubernetes Node. ``kubectl``
+    and ``admin_kubeconfig`` are the paths for suggested commands, if a control plane host has them.
     """
 
     name: Name
@@ -69,6 +73,8 @@ class Host(Settings):
     address: Address
     node: Name
     advertise_address: Address | None = None
+    kubectl: str = Field(default="", exclude_if=operator.not_)
+    admin_kubeconfig: str = Field(default="", exclude_if=operator.not_)
 
 
 class Inventory(Frozen):

@@ -4,15 +4,17 @@ A primary shuts down if the status or the Lease names another pod. It then runs 
 checking which of them is ahead (internal/management/controller/instance_startup.go).
 """
 
+import re
 from collections.abc import Iterator
 from typing import override
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
+from orchestrator.core.inventory.kubectl import KubectlCommand, patch_text
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.leaders import Leader, SystemName
-from orchestrator.core.text import shell_line
+from orchestrator.core.text import quote_readably, shell_line
 from orchestrator.frozen import canonical_text
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import CUSTOM, as_mapping
@@ -26,14 +28,15 @@ _NO_TARGET = "pending"
 Before 1.30.1 the operator resets it to the stale primary, so the fence also has an annotation of its own.
 """
 _OUR_FENCE = "orchestrator-fenced"
+_POD_NAME = re.compile(r"[a-z0-9][a-z0-9.-]*")
 _POSITION_SCRIPT = (
     'cd "$PGDATA" && role=primary && if [ -e standby.signal ]; then role=replica; fi && '
     'echo "$POD_NAME $role timeline" $((0x$(ls pg_wal | grep -E "^[0-9A-F]{24}$" | tail -n 1 | cut -c 1-8))) '
     '$(pg_controldata | grep "Minimum recovery ending location")'
 )
 _RESTART_SCRIPT = (
-    'f=$PGDATA/postmaster.pid; [ ! -s "$f" ] || grep -qs postgres "/proc/$(head -n 1 "$f")/comm" || '
-    'mv "$f" "$f.stale"; kill 1'
+    'f=$PGDATA/postmaster.pid; if [ -s "$f" ]; then grep -qs postgres "/proc/$(head -n 1 "$f")/comm" || '
+    'mv "$f" "$f.stale"; fi; kill 1'
 )
 """After a reboot, the old PID may belong to a thread of the instance manager, which would wait 30 minutes for it."""
 
@@ -99,51 +102,55 @@ class CloudNativePG(PostgresSystem):
         yield patch_write(WriteKind.FENCE_DATABASE, _KIND, leader.name, patch)
 
     @override
-    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+    def compare_advice(self, leader: Leader, kubectl: KubectlCommand) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the primary, or else the highest location"
-        return rule, _in_each_instance(leader, _POSITION_SCRIPT, on_failure="true")  # an instance may be lost
+        loop = _in_each_instance(leader, _POSITION_SCRIPT, kubectl, on_failure="true")  # an instance may be lost
+        return rule, kubectl.script(loop)
 
     @override
-    def promote_command(self, leader: Leader, instance: str) -> str:
-        status = canonical_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
+    def promote_command(self, leader: Leader, instance: str, kubectl: KubectlCommand) -> str:
+        status = patch_text({"status": {"currentPrimary": instance, "targetPrimary": instance}})
         others = canonical_text([name for name in leader.instances if name != instance])
-        wait = ("kubectl", "-n", leader.namespace, "wait", f"pod/{instance}", "--for=condition=Ready", "--timeout=10m")
         # A replica that started before the primary could be elected in its place.
-        commands = (
-            _on_cluster(leader, "patch", "--subresource=status", "--type=merge", "-p", status),
-            _restart_command(leader),
-            _on_cluster(leader, "annotate", "--overwrite", f"{FENCE_ANNOTATION}={others}"),
-            shell_line(wait),
-            _on_cluster(leader, "annotate", f"{FENCE_ANNOTATION}-", f"{_OUR_FENCE}-"),
+        calls = (
+            _on_cluster(leader, kubectl, "patch", "--subresource=status", "--type=merge", "-p", status),
+            _restart_command(leader, kubectl),
+            _on_cluster(leader, kubectl, "annotate", "--overwrite", f"{FENCE_ANNOTATION}={others}"),
+            kubectl.call("-n", leader.namespace, "wait", f"pod/{instance}", "--for=condition=Ready", "--timeout=10m"),
+            _on_cluster(leader, kubectl, "annotate", f"{FENCE_ANNOTATION}-", f"{_OUR_FENCE}-"),
         )
-        return " && ".join(commands)
+        return kubectl.script(" && ".join(calls))
 
 
-def reset_delay_command(leader: Leader) -> str:
-    patch = canonical_text({"spec": {"failoverDelay": leader.old_failover_delay_s}})
-    return _on_cluster(leader, "patch", "--type=merge", "-p", patch)
+def reset_delay_command(leader: Leader, kubectl: KubectlCommand) -> str:
+    patch = patch_text({"spec": {"failoverDelay": leader.old_failover_delay_s}})
+    return kubectl.script(_on_cluster(leader, kubectl, "patch", "--type=merge", "-p", patch))
 
 
-def _restart_command(leader: Leader) -> str:
+def _restart_command(leader: Leader, kubectl: KubectlCommand) -> str:
     """Restart every instance, and fail if one may still be running: it could return as a second primary.
 
     An instance checks its role only when its container starts. A deleted pod would not be recreated.
     """
-    kubectl = shell_line(("kubectl", "-n", leader.namespace))
-    state = """'jsonpath={.status.containerStatuses[?(@.name=="postgres")].state.running}'"""
-    is_stopped = f'running=$({kubectl} get pod "$pod" --ignore-not-found -o {state}) && [ -z "$running" ]'
-    advice = f"The database is still fenced: repeat this. If the Node is powered off, first run: {kubectl} delete pod"
-    stop = f'{{ {shell_line(("echo", advice))} "$pod" --force; exit 1; }}'
-    loop = _in_each_instance(leader, _RESTART_SCRIPT, on_failure=f"{{ {is_stopped}; }} || {stop}")
+    state = 'jsonpath={.status.containerStatuses[?(@.name=="postgres")].state.running}'
+    query = kubectl.call("-n", leader.namespace, "get", "--ignore-not-found", "-o", state)
+    is_stopped = f'running=$({query} "$pod") && [ -z "$running" ]'
+    # The loop runs on a master, but the operator pastes its advice on the laptop.
+    before, _, after = kubectl.line("-n", leader.namespace, "delete", "--force", "pod/NAME").rpartition("pod/NAME")
+    advice = f"The database is still fenced: repeat this. If the Node is powered off, first run: {before}"
+    stop = f'{{ echo {quote_readably(advice)}"$pod"{quote_readably(after)}; exit 1; }}'
+    loop = _in_each_instance(leader, _RESTART_SCRIPT, kubectl, on_failure=f"{{ {is_stopped}; }} || {stop}")
     return f"({loop})"
 
 
-def _in_each_instance(leader: Leader, script: str, *, on_failure: str) -> str:
-    kubectl = shell_line(("kubectl", "-n", leader.namespace, "exec", "-c", "postgres"))
+def _in_each_instance(leader: Leader, script: str, kubectl: KubectlCommand, *, on_failure: str) -> str:
+    # The status may hold any text. What is no pod's name has no pod, and must not get into the advice's command.
+    pods = [f"pod/{name}" for name in leader.instances if _POD_NAME.fullmatch(name)]
+    call = kubectl.call("-n", leader.namespace, "exec", "-c", "postgres")
     command = shell_line(("sh", "-c", script))
-    return f'for pod in {shell_line(leader.instances)}; do {kubectl} "$pod" -- {command} || {on_failure}; done'
+    return f'for pod in {shell_line(pods)}; do {call} "$pod" -- {command} || {on_failure}; done'
 
 
-def _on_cluster(leader: Leader, verb: str, *arguments: str) -> str:
+def _on_cluster(leader: Leader, kubectl: KubectlCommand, verb: str, *arguments: str) -> str:
     cluster = f"clusters.postgresql.cnpg.io/{leader.short_name}"
-    return shell_line(("kubectl", "-n", leader.namespace, verb, cluster, *arguments))
+    return kubectl.call("-n", leader.namespace, verb, cluster, *arguments)

@@ -12,10 +12,10 @@ from typing import override
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.writes import patch_write
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, LeaderRecord, PostgresSystem
 from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.leaders import Leader, SystemName
-from orchestrator.core.text import shell_line
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, as_mapping
 
@@ -91,16 +91,16 @@ class Patroni(PostgresSystem):
             yield _annotate(WriteKind.FENCE_DATABASE, "Pod", pod, {"status": '{"state":"unknown"}'})
 
     @override
-    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+    def compare_advice(self, leader: Leader, kubectl: KubectlCommand) -> tuple[str, str]:
         rule = "Choose the highest timeline; on that timeline, the highest xlog_location"
         columns = "custom-columns=POD:.metadata.name,POSITION:.metadata.annotations.status"
         pods = [f"pod/{instance}" for instance in leader.instances]
-        return rule, shell_line(("kubectl", "-n", leader.namespace, "get", *pods, "-o", columns))
+        return rule, kubectl.line("-n", leader.namespace, "get", *pods, "-o", columns)
 
     @override
-    def promote_command(self, leader: Leader, instance: str) -> str:
+    def promote_command(self, leader: Leader, instance: str, kubectl: KubectlCommand) -> str:
         lock = f"{RESOURCES[leader.kind]}/{lock_name(leader.kind, leader.short_name)}"
-        return shell_line(("kubectl", "-n", leader.namespace, "annotate", "--overwrite", lock, f"leader={instance}"))
+        return kubectl.line("-n", leader.namespace, "annotate", "--overwrite", lock, f"leader={instance}")
 
 
 def _find_scopes(store: OutlineStore) -> Iterator[tuple[str, str, Mapping[str, str]]]:

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
 from orchestrator.core.applications.failures import ForecastFailures
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.applications import ProtectiveWrite
 from orchestrator.core.model.leaders import Leader, SystemName
 from orchestrator.kubernetes.outline_store import OutlineStore
@@ -77,9 +78,9 @@ class PostgresSystem(System):
         """Prevent every promotion and every rewind."""
 
     @abstractmethod
-    def compare_advice(self, leader: Leader) -> tuple[str, str]:
+    def compare_advice(self, leader: Leader, kubectl: KubectlCommand) -> tuple[str, str]:
         """Return how to choose among fenced instances, and the command that shows their positions."""
 
     @abstractmethod
-    def promote_command(self, leader: Leader, instance: str) -> str:
+    def promote_command(self, leader: Leader, instance: str, kubectl: KubectlCommand) -> str:
         """Return the command that makes an instance the primary, and lifts the fence."""

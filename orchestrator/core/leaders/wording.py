@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from copy import replace
 
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.leaders.cloudnative_pg import reset_delay_command
 from orchestrator.core.leaders.system import FAILOVER_DELAY_S, PostgresSystem
 from orchestrator.core.leaders.table import SYSTEMS
@@ -86,23 +87,28 @@ def leader_effects(leaders: Sequence[Leader], *, is_rollback: bool = False) -> l
     return effects
 
 
-def first_release_step(leaders: Sequence[Leader]) -> NextStep | None:
+def first_release_step(leaders: Sequence[Leader], kubectl: KubectlCommand) -> NextStep | None:
     """Return the command that compares the instances of the first fenced database."""
-    for _, command in leader_commands([leader for leader in leaders if leader.action is LeaderAction.FENCED]):
+    for _, command in leader_commands([leader for leader in leaders if leader.action is LeaderAction.FENCED], kubectl):
         return suggest_external(command)
     return None
 
 
-def leader_commands(leaders: Sequence[Leader], reset: Collection[str] = ()) -> Iterator[tuple[str, str]]:
+def leader_commands(
+    leaders: Sequence[Leader], kubectl: KubectlCommand, reset: Collection[str] = ()
+) -> Iterator[tuple[str, str]]:
     """Yield a sentence and a command for each thing left to the operator. The run has ``reset`` these delays."""
     for leader in leaders:
         system = SYSTEMS[leader.system]
         if leader.action is LeaderAction.FENCED and isinstance(system, PostgresSystem):
-            rule, compare = system.compare_advice(leader)
+            rule, compare = system.compare_advice(leader, kubectl)
             yield f"{leader.subject} is fenced. Repeat this until it shows every instance's timeline. {rule}:", compare
             for instance in leader.instances:
-                yield f"Only if you chose {instance}, make it the primary:", system.promote_command(leader, instance)
+                yield (
+                    f"Only if you chose {instance}, make it the primary:",
+                    system.promote_command(leader, instance, kubectl),
+                )
         if leader.old_failover_delay_s is not None and leader.name not in reset:
             delay = format_duration(FAILOVER_DELAY_S)
             sentence = f"{leader.subject} delays a failover by {delay}. Once {leader.actual} is ready, undo that:"
-            yield sentence, reset_delay_command(leader)
+            yield sentence, reset_delay_command(leader, kubectl)

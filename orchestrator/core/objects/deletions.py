@@ -5,7 +5,7 @@ Kubernetes cannot cancel a deletion. The steps make it harmless and let it finis
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
@@ -22,10 +22,10 @@ from orchestrator.core.objects.recovery import (
     prerequisite_keys,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource, singular_name
-from orchestrator.core.objects.unblock import Instruction, UnblockSteps, kubectl, patch, retain
+from orchestrator.core.objects.unblock import Instruction, KubectlCall, UnblockSteps, kubectl, patch, retain
 from orchestrator.core.objects.volumes import is_retained, reserved_pvc
 from orchestrator.core.text import join_names
-from orchestrator.errors import Change, RefusedError, suggest_external, suggest_variant
+from orchestrator.errors import Change, RefusedError, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
 
 Object = Mapping[str, Any]
@@ -158,7 +158,7 @@ class Deletions:
         files = {key: "_".join(filter(None, key)) + ".yaml" for key in (*self.partners, *self.api_services)}
         for key, file in files.items():
             (get,) = kubectl("get", [key], "-o", "yaml")
-            way.before.append(get.with_options(output_file=file))
+            way.before.append(replace(get, output_file=file))
         way.before += kubectl("delete", self.api_services)
         way.before += self._release_volumes()
         way.before += self._skip_cleanup()
@@ -171,8 +171,8 @@ class Deletions:
         # kubectl cannot query an object whose CRD was deleted.
         outermost = [key for key in self.held if prerequisite_keys([key]).isdisjoint(self.held)]
         way.before += kubectl("wait", outermost, "--for=delete", _TIMEOUT)
-        way.before += [suggest_external("kubectl", "create", "-f", files[key]) for key in self.partners]
-        way.after += [suggest_external("kubectl", "create", "-f", files[key]) for key in self.api_services]
+        way.before += [KubectlCall(("create",), input_file=files[key]) for key in self.partners]
+        way.after += [KubectlCall(("create",), input_file=files[key]) for key in self.api_services]
         return way
 
     def needing_cleanup(self) -> list[ObjectKey]:

@@ -10,7 +10,7 @@ from typing import Any
 from orchestrator.core.hosts.api_calls import ApiResponse
 from orchestrator.core.objects.pvc_users import PvcUsers, stop_users
 from orchestrator.core.objects.recovery import PVCS, VOLUMES, RecoveryAction, RecoveryItem
-from orchestrator.core.objects.unblock import Instruction, kubectl, recover_only, retain
+from orchestrator.core.objects.unblock import Instruction, KubectlCall, kubectl, recover_only, retain
 from orchestrator.core.objects.volumes import is_retained, reserved_pvc
 from orchestrator.errors import Change, NextStep
 from orchestrator.kubernetes.registry import ObjectKey
@@ -22,7 +22,7 @@ Json = Any
 class PvcSteps:
     """The commands that bind a namespace's displaced PVCs to their old PVs, and what to do before them."""
 
-    commands: tuple[NextStep, ...]
+    commands: tuple[NextStep | KubectlCall, ...]
     preconditions: tuple[str, ...]
 
 
@@ -74,5 +74,5 @@ def pvc_steps(
     steps += kubectl("delete", keys)
     steps += recover_only(keys, recover_options, is_undo=is_undo)
     steps += pods.after
-    commands = tuple(step for step in steps if isinstance(step, NextStep))
+    commands = tuple(step for step in steps if not isinstance(step, str))
     return PvcSteps(commands, tuple(step for step in steps if isinstance(step, str)))

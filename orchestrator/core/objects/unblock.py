@@ -1,19 +1,37 @@
 """The steps that remove what blocks a recovery. They stop pods or skip safeguards, so the operator runs them."""
 
-import json
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from orchestrator.core.inventory.kubectl import KubectlCommand, patch_text
 from orchestrator.core.objects.recovery import CRDS, PVCS, VOLUMES, RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_resource
-from orchestrator.errors import Change, NextStep, suggest_command, suggest_external, suggest_retry, suggest_variant
+from orchestrator.errors import Change, NextStep, suggest_command, suggest_retry, suggest_variant
 from orchestrator.kubernetes.registry import ObjectKey
 
-Instruction = NextStep | str
-"""A command, or a sentence about the commands after it."""
 _SHORT_NAMES = {CRDS: "crd", PVCS: "pvc", VOLUMES: "pv"}
+
+
+@dataclass(frozen=True, slots=True)
+class KubectlCall:
+    """The arguments of a step, and the file that it writes or reads. The report adds the way to the cluster."""
+
+    words: tuple[str, ...]
+    output_file: str | None = None
+    input_file: str | None = None
+
+    def line(self, command: KubectlCommand) -> str:
+        if self.output_file:
+            return command.line_writing(self.output_file, *self.words)
+        if self.input_file:
+            return command.line_reading(self.input_file, *self.words)
+        return command.line(*self.words)
+
+
+Instruction = NextStep | KubectlCall | str
+"""A command, or a sentence about the commands after it."""
 
 
 @dataclass(slots=True)
@@ -43,17 +61,17 @@ def _targets_by_namespace(keys: Iterable[ObjectKey]) -> dict[str, list[str]]:
     return targets
 
 
-def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[NextStep]:
-    """Return a command for each namespace. The report adds the options that select the cluster."""
+def kubectl(verb: str, keys: Iterable[ObjectKey], *options: str) -> list[KubectlCall]:
+    """Return a command for each namespace."""
     commands = []
     for namespace, targets in _targets_by_namespace(keys).items():
         scope = ("-n", namespace) if namespace else ()
-        commands.append(suggest_external("kubectl", verb, *scope, *targets, *options))
+        commands.append(KubectlCall((verb, *scope, *targets, *options)))
     return commands
 
 
-def patch(keys: Iterable[ObjectKey], change: Mapping[str, Any], *options: str) -> list[NextStep]:
-    return kubectl("patch", keys, *options, "-p", json.dumps(change, separators=(",", ":")))
+def patch(keys: Iterable[ObjectKey], change: Mapping[str, Any], *options: str) -> list[KubectlCall]:
+    return kubectl("patch", keys, *options, "-p", patch_text(change))
 
 
 def recover_only(keys: Iterable[ObjectKey], options: Mapping[str, Change], *, is_undo: bool) -> list[NextStep]:
@@ -76,7 +94,7 @@ def repeat_step(plan: RecoveryPlan, options: Mapping[str, Change]) -> NextStep:
     )
 
 
-def retain(volumes: Iterable[ObjectKey]) -> list[NextStep]:
+def retain(volumes: Iterable[ObjectKey]) -> list[KubectlCall]:
     return patch(volumes, {"spec": {"persistentVolumeReclaimPolicy": "Retain"}})
 
 

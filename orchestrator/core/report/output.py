@@ -4,6 +4,8 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from orchestrator.core.inventory.kubectl import PLACEHOLDER, PLACEHOLDER_NOTE
+from orchestrator.core.text import ShellLine
 from orchestrator.errors import OrchestratorError, Render, render_nothing
 from orchestrator.frozen import Document
 
@@ -14,6 +16,13 @@ Lines = tuple[tuple[str, str], ...]
 def labelled(label: str, texts: Iterable[str]) -> Lines:
     """Return lines of which only the first has the label."""
     return tuple(("" if number else label, text) for number, text in enumerate(texts))
+
+
+def with_placeholder_note(lines: Lines) -> Lines:
+    """Explain the placeholder in the commands once, if any has it."""
+    if any(isinstance(text, ShellLine) and PLACEHOLDER in text for _, text in lines):
+        return (*lines, ("note", PLACEHOLDER_NOTE))
+    return lines
 
 
 class Result(ABC):

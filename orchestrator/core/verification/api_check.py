@@ -12,12 +12,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import override
 
 from orchestrator.core.hosts.api_calls import is_node_ready
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.text import join_names
 from orchestrator.core.verification.api_queries import ApiServerResponses, expected_counts
 from orchestrator.core.verification.evidence import Evidence, StaleKind
-from orchestrator.errors import NextStep, suggest_external
+from orchestrator.errors import NextStep
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import api_resource
 
@@ -78,11 +79,10 @@ class ApiCheckResult(Frozen):
     def renewed_nodes(self) -> set[str]:
         return {*server.renewed for server in self.fully_queried}
 
-    @property
-    def next_step(self) -> NextStep | None:
-        """The command that shows details of the first failure, if there is one."""
+    def next_step(self, kubectl: KubectlCommand) -> NextStep | None:
+        """Return the command that shows details of the first failure, if there is one."""
         arguments = self.failures[0].kubectl if self.failures else ()
-        return suggest_external("kubectl", *arguments) if arguments else None
+        return kubectl.next_step(*arguments) if arguments else None
 
 
 _RESTART_REMEDY = "restart this API server: stop its process, and its supervisor will start it again"
@@ -332,7 +332,7 @@ def _nodes_down(plan: Plan, checked: Sequence[ApiServerResponses], excluded_node
         remedy = _KUBELET_REMEDY
         if host := reached.get(name):
             remedy = f"on {host.name}, run `systemctl start {host.units.kubelet}`; if it is running, read its log"
-        yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=("describe", "node", name))
+        yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=("describe", f"node/{name}"))
 
 
 def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[str]) -> Iterator[ApiFailure]:

@@ -16,12 +16,12 @@ from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.etcdctl import etcdctl_command
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.queries import NameBudget, client_values, parse_http, peer_values
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.cost import MASTER_LEASES, NODES, ResourceCount
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.restored_state import RestoredState, VerifiedHash
-from orchestrator.core.text import shell_line
 from orchestrator.core.timeouts import INSPECT_MEMBER_S
 from orchestrator.etcd.ids import ClusterIds
 from orchestrator.etcd.members import (
@@ -100,7 +100,7 @@ class StaleObject(Frozen):
     """A node or an API server that was restored from the snapshot and has not renewed its lease since the restore.
 
     Attributes:
-        host: The host on which to run ``command``. If it is empty, any machine with kubectl will do.
+        host: The host on which to run ``command``. If it is empty, the command is for the laptop.
         command: The shell command that removes the stale object.
     """
 
@@ -240,20 +240,22 @@ class KeyStatistics:
             rows.append(ResourceEvidence(resource=name, before=row.live, snapshot=row.snapshot, now=self._counts[name]))
         return tuple(rows)
 
-    def stale_objects(self, master: HostFacts, reached: Collection[str] = ()) -> tuple[StaleObject, ...]:
+    def stale_objects(
+        self, master: HostFacts, kubectl: KubectlCommand, reached: Collection[str] = ()
+    ) -> tuple[StaleObject, ...]:
         """Return the nodes and API servers that have not renewed their lease since the restore.
 
         The etcdctl commands are for ``master``. If the cluster has no node leases, as before Kubernetes 1.14,
         no node is reported. Neither are those in ``reached``, whose machines are known to exist.
         """
-        return (*self._stale_nodes(reached), *self._stale_api_servers(master))
+        return (*self._stale_nodes(kubectl, reached), *self._stale_api_servers(master))
 
-    def _stale_nodes(self, reached: Collection[str]) -> Iterator[StaleObject]:
+    def _stale_nodes(self, kubectl: KubectlCommand, reached: Collection[str]) -> Iterator[StaleObject]:
         if not self._node_leases:
             return
         for name in sorted(self._nodes):
             if name not in reached and self._node_leases.get(name, 0) <= self.snapshot_revision:
-                command = shell_line(("kubectl", "delete", "node", name))
+                command = kubectl.line("delete", f"node/{name}")
                 yield StaleObject(kind=StaleKind.NODE, name=name, host="", command=command)
 
     def _stale_api_servers(self, master: HostFacts) -> Iterator[StaleObject]:

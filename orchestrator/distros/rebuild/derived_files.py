@@ -12,9 +12,10 @@ from typing import Any
 from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.backups.host_files import FileKind, HostFile
 from orchestrator.core.backups.pki_copy import KUBERNETES, PKI, PkiCopy
+from orchestrator.core.hosts.completion import SUPER_ADMIN
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent, StaticPod
 from orchestrator.core.hosts.network import https_url, is_address
-from orchestrator.core.hosts.rebuild.lost_cluster import KUBEADM_FLAGS, SOCKET_ANNOTATION, SUPER_ADMIN
+from orchestrator.core.hosts.rebuild.lost_cluster import KUBEADM_FLAGS, SOCKET_ANNOTATION
 from orchestrator.core.settings.revert import revert_manifest
 from orchestrator.core.text import to_int
 from orchestrator.distros.encryption_file import has_encryption_keys

@@ -97,7 +97,6 @@ endpoint_facts() {
     fi
     fact processes connected_processes
     fact unelected unelected_controllers
-    fact kubectl command -v kubectl
 }
 api_facts() { # ADDRESS...
     [ -n "$port" ] || return 0

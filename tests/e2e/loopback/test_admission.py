@@ -18,6 +18,7 @@ from orchestrator.distros.join.kubeadm_facts import read_cluster
 from orchestrator.distros.old_manifests import choose_manifests
 from orchestrator.distros.static_pods import read_static_pod
 from tests.integration.templates.host import SHELLS, FakeHost
+from tests.support import builders
 
 pytestmark = pytest.mark.full
 
@@ -130,12 +131,14 @@ def test_suggested_commands_create_the_missing_bindings(plane, tmp_path):
     subjects = read_start_requirements(host.facts("observe/needs.sh", needs=needs)).subjects
     assert subjects == issued_subjects(Versions().kubernetes)
     newest = issued_subjects("1.37.0")
-    findings = list(check_bindings("a", newest, stored_settings(plane).grants, is_live=True))
+    findings = list(
+        check_bindings(builders.inventory(), "master-1", newest, stored_settings(plane).grants, is_live=True)
+    )
     assert len(findings) == 2
     for finding in findings:
         plane.kubectl(*finding.remedy.split("`")[1].split()[1:])
     grants = stored_settings(plane).grants
-    assert not list(check_bindings("a", newest, grants))
+    assert not list(check_bindings(builders.inventory(), "master-1", newest, grants))
 
     host.program("kubectl", f'exec {plane.programs["kubectl"]} "$@"')
     host.program("kubeadm", "exit 1")

@@ -14,6 +14,7 @@ from harness.real.loopback import ControlPlane
 from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.report.runs.health import health_lines
 from tests.integration.templates.host import SHELLS, FakeHost
@@ -89,7 +90,7 @@ def test_names_the_webhook_and_a_way_past_it(plane, tmp_path, operation, group, 
         failing, _ = asyncio.run(check_webhooks(api))
     assert reason in failing[0].reason
 
-    _, command = health_lines(ApplicationHealth(failing_webhooks=failing))[-1]
+    _, command = health_lines(ApplicationHealth(failing_webhooks=failing), IN_RUNBOOK)[-1]
     plane.kubectl(*shlex.split(command)[1:])
     assert asyncio.run(check_webhooks(api)) == ((), ())
     assert "orchestrator-check" not in plane.kubectl("get", "configmaps,pods,secrets", "--all-namespaces")

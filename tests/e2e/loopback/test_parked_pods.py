@@ -13,6 +13,7 @@ import pytest
 from harness.ports import free_ports
 from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.report.plan.parking import release_command
 from orchestrator.core.runs.parked_pods import PARKED_SCRIPT, refusals, release_item
@@ -92,7 +93,9 @@ def test_the_printed_command_releases_the_pod(plane, programs, name, node, expec
     path = f"{programs['kubectl'].parent}:{os.environ['PATH']}"
     environment = {"PATH": path, "KUBECONFIG": str(plane.kubeconfig)}
 
-    subprocess.run(["sh", "-c", release_command(park(plane, name, node))], env=environment, check=True, timeout=30)
+    subprocess.run(
+        ["sh", "-c", release_command(park(plane, name, node), IN_RUNBOOK)], env=environment, check=True, timeout=30
+    )
 
     assert node_of(plane, name) == expected
 

@@ -6,6 +6,7 @@ import subprocess
 import pytest
 
 from harness.real.scene import NAMESPACE, deployment, everywhere
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, ReadyWorkload
 from orchestrator.core.report.plan.recreation import recreation_advice
 
@@ -40,7 +41,7 @@ def test_printed_command_recreates_the_pods(scene, tmp_path, kind, count):
     subject = f"{kind} {NAMESPACE}/{name}"
     effect = Effect(kind=EffectKind.ADDRESS_UNALLOCATED, subject=subject, what="", pods=old.values())
     ready = ReadyWorkload(kind=kind, namespace=NAMESPACE, name=name, replicas=count)
-    advice = recreation_advice(Applications(effects=[effect], ready=[ready]))
+    advice = recreation_advice(Applications(effects=[effect], ready=[ready]), IN_RUNBOOK)
 
     environment = {"PATH": f"{real.folder}/bin:{os.defpath}", "KUBECONFIG": str(real.folder / "admin.conf")}
     for _, command in advice:

@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.leaders.table import SYSTEMS
 from orchestrator.core.model.leaders import Leader
 
@@ -27,7 +28,7 @@ KUBECTL = """kubectl() {
 )
 def test_the_fence_stays_if_an_instance_may_not_have_restarted(exec_code, running, get_code, is_released):
     leader = Leader.model_construct(name="shop/db", instances=("db-1", "db-2", "db-3"))
-    command = SYSTEMS["CloudNativePG"].promote_command(leader, "db-1")
+    command = SYSTEMS["CloudNativePG"].promote_command(leader, "db-1", IN_RUNBOOK)
     environment = {"EXEC_CODE": exec_code, "RUNNING": running, "GET_CODE": get_code}
 
     output = subprocess.check_output(["/bin/sh", "-c", f"{KUBECTL}; {command}; echo $?"], env=environment, text=True)
@@ -39,7 +40,7 @@ def test_the_fence_stays_if_an_instance_may_not_have_restarted(exec_code, runnin
 @pytest.mark.parametrize(("program", "name"), [("postgres", "postmaster.pid"), ("manager", "postmaster.pid.stale")])
 def test_the_restart_sets_aside_a_pid_file_that_names_another_process(tmp_path, program, name):
     leader = Leader.model_construct(name="shop/db", instances=("db-1",))
-    command = SYSTEMS["CloudNativePG"].promote_command(leader, "db-1")
+    command = SYSTEMS["CloudNativePG"].promote_command(leader, "db-1", IN_RUNBOOK)
     # The container's script is the last argument. It must not signal this machine's first process.
     kubectl = 'kubectl() { if [ "$3" = exec ]; then for script; do :; done; eval "$script"; fi; }'
     stand_ins = f'{kubectl}; kill() {{ echo "kill $*"; }}'

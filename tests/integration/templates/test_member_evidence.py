@@ -12,6 +12,7 @@ from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.cost.live_keys import FIRST_KEY, key_page_query, read_key_page
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.plan import MasterFacts
 from orchestrator.core.model.restored_state import VerifiedHash, restored_state
 from orchestrator.core.verification.evidence import KeyStatistics, MemberEvidence, contents_query, read_member_evidence
@@ -116,7 +117,7 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
     key_statistics = KeyStatistics("/registry/", snapshot.revision)
     for key, revision in read_key_page(host.look_bytes(query.file, **query.values)).keys:
         key_statistics.add(key, revision)
-    stale = key_statistics.stale_objects(facts)
+    stale = key_statistics.stale_objects(facts, IN_RUNBOOK)
     assert [(entry.kind.value, entry.name) for entry in stale] == [
         ("node", "dead"),
         ("node", "without-lease"),

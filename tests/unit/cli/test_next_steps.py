@@ -8,6 +8,7 @@ import pytest
 
 from harness.next_steps import all_commands, assert_next_steps, choices_of, render_after
 from orchestrator.cli.choices import Choices, apply_step, options_of, render, render_remedy
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.plan import PlanKind, ToolFile
 from orchestrator.core.model.rebuild import Rebuild
 from orchestrator.core.report.runs.result import CompletedRun, next_command
@@ -84,7 +85,7 @@ def test_abort_suggests_the_plan_with_every_choice_of_its_restore():
     chosen = {"snapshot_path": "a.db", "overrides": ("unhashed",), "strategy": "manual", "tool": tool}
     restore = builders.plan().model_copy(update=chosen)
     abort = builders.plan().model_copy(update={"kind": PlanKind.ABORT, "undoes": restore.run})
-    step = next_command(with_choices_of(restore, abort), RunResult())
+    step = next_command(with_choices_of(restore, abort), RunResult(), IN_RUNBOOK)
     assert render_after("abort -i c.yml --host-timeout 5m --confirm c")(step) == (
         "orchestrator plan -i c.yml --host-timeout 5m --snapshot a.db --override unhashed "
         "--strategy manual --etcdutl /bin/etcdutl"
@@ -97,7 +98,7 @@ def test_rollback_of_a_rebuild_suggests_the_rebuild_and_no_restart():
     undo = {"kind": PlanKind.ROLLBACK, "snapshot": None, "undoes": restore.run, "identity_path": "/key"}
     rollback = with_choices_of(restore, builders.plan().model_copy(update=undo))
     rollback = rollback.model_copy(update={"overrides": ("old-quorum",)})
-    step = next_command(rollback, RunResult(old_pods={"worker-1": ("shop/web",)}))
+    step = next_command(rollback, RunResult(old_pods={"worker-1": ("shop/web",)}), IN_RUNBOOK)
     assert render_after("rollback -i c.yml --override old-quorum")(step) == (
         "orchestrator restore -i c.yml --snapshot a.db --with-secrets --identity /key"
     )

@@ -19,6 +19,7 @@ from orchestrator.core.plans.join.new_master import plan_new_master
 from orchestrator.core.settings.peers import evaluate_new_master
 from orchestrator.distros.join.kubeadm_carry import carry_settings
 from orchestrator.distros.join.kubeadm_facts import read_cluster
+from tests.support import builders
 from tests.support.builders import RUN, altered
 from tests.unit.distros.kubeadm_host import manifest, read
 
@@ -58,7 +59,7 @@ def join(*masters, **options):
     new_master = plan_new_master(new, RUN, ignores_objections=False)
     carried = carry_settings(new_master, peers)
     expected = expected_settings(new, carried.pods, carried.kubelet_flags)
-    return new_master, carried, list(check_new_master(new, expected, peers))
+    return new_master, carried, list(check_new_master(new, expected, peers, builders.inventory()))
 
 
 def blocker_names(findings):

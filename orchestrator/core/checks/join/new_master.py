@@ -8,6 +8,7 @@ from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.join.kubeadm import Replacement
 from orchestrator.core.hosts.kubelet import StaticPod
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
 from orchestrator.core.model.settings import Aspect, Difference
@@ -39,13 +40,15 @@ def remaining_differences(new: Replacement, expected: MasterSettings) -> tuple[D
     return compare_peers(host_settings(new.sponsor), expected).differences
 
 
-def check_new_master(new: Replacement, expected: MasterSettings, peers: Mapping[str, HostFacts]) -> Iterator[Finding]:
+def check_new_master(
+    new: Replacement, expected: MasterSettings, peers: Mapping[str, HostFacts], inventory: Inventory
+) -> Iterator[Finding]:
     yield from _check_peers_agree(new, peers)
     yield from _report_carried(new, expected)
     yield from _check_remaining(new, expected)
     yield from _check_swap(new, expected)
     subjects = issued_subjects(new.machine.kubeadm_version)
-    yield from check_bindings(new.host.name, subjects, new.cluster.grants, is_live=True)
+    yield from check_bindings(inventory, new.host.name, subjects, new.cluster.grants, is_live=True)
     yield _report_marks(new)
 
 

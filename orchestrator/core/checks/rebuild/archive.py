@@ -55,7 +55,7 @@ def check_archived_cluster(
     matches = check_snapshot_matches(snapshot, members, (), is_own=True)
     yield from (finding for finding in matches if finding.name != Check.OTHER_MEMBERS)
     yield from check_snapshot_version(settings, inventory, facts_by_host, distro)
-    yield from check_snapshot_bindings(facts_by_host.values(), settings.grants)
+    yield from check_snapshot_bindings(inventory, facts_by_host.values(), settings.grants)
     if metadata.strip():
         yield from check_metadata(metadata, snapshot, inventory, facts_by_host)
 

@@ -7,6 +7,8 @@ from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.join.kubeadm import SHARED_FILES
 from orchestrator.core.hosts.network import is_loopback, url_host, url_port
 from orchestrator.core.hosts.rebuild.lost_cluster import KUBELET_PKI, EndpointView, LostCluster, LostMaster, NewMachine
+from orchestrator.core.inventory.inventory import Host, Inventory
+from orchestrator.core.inventory.kubectl import KubectlCommand, kubectl_on
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.rebuild import Move, ServingPair, Successor
@@ -18,12 +20,14 @@ _WHEN_WRITTEN = "once the commit phase has written the files; if the run has hal
 
 
 def check_successors(
-    lost: LostCluster, move: Move, machines: Sequence[NewMachine], nodes: Collection[str]
+    lost: LostCluster, move: Move, machines: Sequence[NewMachine], nodes: Collection[str], inventory: Inventory
 ) -> Iterator[Finding]:
     """``nodes`` are all Nodes in the snapshot."""
+    kubectl = _kubectl_after_run(machines[0].host, inventory)
     if nodes and not lost.nodes:
         what = "which Nodes belonged to the old masters: the snapshot has no readable Node with a master's label"
-        yield unchecked(Check.OTHER_NODES, "", what, "after the run, delete them: kubectl delete node NAME")
+        deletion = kubectl.in_sentence("delete", "node", "NAME")
+        yield unchecked(Check.OTHER_NODES, "", what, f"after the run, delete each: {deletion}")
     taken = set(nodes) - lost.addresses.keys()
     for machine, successor in zip(machines, move.successors, strict=True):
         model = lost.masters[successor.model]
@@ -34,12 +38,17 @@ def check_successors(
         if successor.renames:
             yield from _check_address(machine, successor, model)
         if successor.is_issued:
-            yield from _check_can_issue(successor, model, lost.minor)
+            yield from _check_can_issue(successor, model, lost.minor, kubectl)
             yield from check_programs(successor.host, machine.kubeadm, lost.minor, "kubeadm")
         if not machine.kubeadm.has_kubectl:
             yield block(Check.TOOLS, successor.host, "kubectl is not installed", "install it")
         if is_empty(machine.facts):
             yield from _check_machine(machine)
+
+
+def _kubectl_after_run(host: Host, inventory: Inventory) -> KubectlCommand:
+    """Use the kubeconfig that the run will install on the empty machine."""
+    return kubectl_on(host, host.paths.kubeconfig, inventory)
 
 
 def _check_address(machine: NewMachine, successor: Successor, model: LostMaster) -> Iterator[Finding]:
@@ -115,12 +124,13 @@ def _check_authorities(name: str, model: LostMaster, minor: int, *, is_renamed: 
         yield block(Check.MISSING_FILE, name, what, _OLD_PLACES, can_override=True)
 
 
-def _check_can_issue(successor: Successor, model: LostMaster, minor: int) -> Iterator[Finding]:
+def _check_can_issue(successor: Successor, model: LostMaster, minor: int, kubectl: KubectlCommand) -> Iterator[Finding]:
     name = successor.host
     yield from _check_authorities(name, model, minor, is_renamed=bool(successor.renames))
     if f"{KUBELET_PKI}/kubelet-server-current.pem" in model.paths:
         what = "its kubelet will request a serving certificate: until then, `kubectl logs` fails for its pods"
-        yield warn(Check.OTHER_MACHINES, name, what, "unless a controller does, approve it: kubectl get csr")
+        remedy = f"unless a controller does, approve it: {kubectl.in_sentence('get', 'csr')}"
+        yield warn(Check.OTHER_MACHINES, name, what, remedy)
     if successor.serving_pair is ServingPair.OWN and "kubelet-certificate-authority" in model.api_flags:
         what = "the API server will not trust the kubelet's self-signed certificate: `kubectl logs` fails for its pods"
         yield warn(Check.OTHER_MACHINES, name, what, "after the run, issue one for it, and set tlsCertFile again")
@@ -229,13 +239,13 @@ def check_balancer(successor: Successor, move: Move, places: Mapping[str, Sequen
         yield warn(Check.API_ENDPOINT, successor.host, what, remedy)
 
 
-def check_provider_id(host: str, node: str, provider_id: str) -> Finding:
+def check_provider_id(host: str, node: str, provider_id: str, inventory: Inventory) -> Finding:
     """Return the warning for a machine whose files and Node the run cannot adapt."""
     what = printable(
         f"its Node will keep the providerID {provider_id}: a cloud provider deletes Nodes of lost instances"
     )
-    deletion = shell_line(("kubectl", "delete", "node", node))
-    remedy = f"on a new instance, after the run: drop the id from kubelet's settings, `{deletion}`, restart kubelet"
+    deletion = _kubectl_after_run(inventory.host(host), inventory).in_sentence("delete", f"node/{node}")
+    remedy = f"on a new instance, after the run: drop the id from kubelet's settings, {deletion}, restart kubelet"
     return warn(Check.OTHER_MACHINES, host, what, remedy)
 
 

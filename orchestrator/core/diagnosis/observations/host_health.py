@@ -97,7 +97,6 @@ class HostHealth:
     sync_s: float = 0
     configured_version: str = ""
     unelected: frozenset[str] = frozenset()
-    has_kubectl: bool = False
     master_leases: MasterLeases | None = None
     deleted_mounts: tuple[DeletedMount, ...] = ()
     replaced_files: tuple[ReplacedFile, ...] = ()
@@ -147,7 +146,6 @@ def read_host_health(facts: Mapping[str, str]) -> HostHealth:
         api=read_api_trial(facts),
         processes=frozenset(facts.get("processes", "")[:10_000].split()),
         unelected=frozenset(facts.get("unelected", "")[:10_000].split()),
-        has_kubectl=bool(facts.get("kubectl", "").strip()),
         master_leases=read_master_leases(facts),
         has_wal={"yes": True, "no": False}.get(facts.get("has_wal", "").strip()),
         sync_s=_mean_sync_s(facts.get("sync_times", "")),

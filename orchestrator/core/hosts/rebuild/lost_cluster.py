@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from orchestrator.core.hosts.completion import SUPER_ADMIN
 from orchestrator.core.hosts.flags import FlagPairs
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.join.kubeadm import OWN_CERTIFICATES, KubeadmMachine, addresses_in_flags
@@ -17,7 +18,6 @@ KUBEADM_FLAGS = "/var/lib/kubelet/kubeadm-flags.env"
 KUBELET_PKI = "/var/lib/kubelet/pki"
 KUBELET_CERTIFICATE = f"{KUBELET_PKI}/kubelet-client-issued.pem"
 SOCKET_ANNOTATION = "kubeadm.alpha.kubernetes.io/cri-socket"
-SUPER_ADMIN = "/etc/kubernetes/super-admin.conf"
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,12 +16,12 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from orchestrator.core import timeouts
+from orchestrator.core.hosts.completion import SUPER_ADMIN
 from orchestrator.core.hosts.join.kubeadm import KubeadmCluster
 from orchestrator.core.hosts.network import https_url, url_host
 from orchestrator.core.hosts.rebuild.lost_cluster import (
     KUBELET_CERTIFICATE,
     SOCKET_ANNOTATION,
-    SUPER_ADMIN,
     LostCluster,
     LostMaster,
 )

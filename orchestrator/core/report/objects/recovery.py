@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from typing import Literal, override
 
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.deletions import FINISH_DELETION_OVERRIDE, Deletions, describe_danger
 from orchestrator.core.objects.displaced_pvcs import PvcSteps
@@ -20,11 +21,10 @@ from orchestrator.core.objects.recovery import (
     RecoveryPlan,
 )
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
-from orchestrator.core.objects.unblock import Instruction, repeat_step
+from orchestrator.core.objects.unblock import Instruction, KubectlCall, repeat_step
 from orchestrator.core.report.objects.undo import (
     FurtherUndo,
     KeptObject,
-    KubectlCommand,
     LeftWrites,
     NeighbourEntry,
     RevertedField,
@@ -32,7 +32,7 @@ from orchestrator.core.report.objects.undo import (
     field_lines,
     reverted_fields,
 )
-from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.report.output import Lines, Suggesting, Summary, with_placeholder_note
 from orchestrator.core.text import ShellLine, pluralize, truncate_list
 from orchestrator.errors import Change, NextStep, OrchestratorError, Render, suggest_command
 from orchestrator.frozen import Document, Frozen
@@ -344,7 +344,7 @@ class RecoveryResult(Summary, Suggesting):
     replay: ReplayFacts | None = None
     options: Mapping[str, Change] = field(default_factory=dict)
     undo: UndoReport | None = None
-    kubectl: KubectlCommand = field(default_factory=lambda: KubectlCommand(()))
+    kubectl: KubectlCommand = WITHOUT_MASTER
     deletions: Deletions = field(default_factory=Deletions)
     steps: tuple[Instruction, ...] = ()
     pvc_steps: tuple[PvcSteps, ...] = ()
@@ -380,6 +380,9 @@ class RecoveryResult(Summary, Suggesting):
 
     @override
     def lines(self) -> Lines:
+        return with_placeholder_note(self._lines())
+
+    def _lines(self) -> Lines:
         hints = list(self._hints())
         undo = self.undo.lines(self.cluster, self.render, is_plan=self.outcome is None) if self.undo else ()
         further = self.undo.further_lines(self.render) if self.undo and not self.is_preview else ()
@@ -411,9 +414,9 @@ class RecoveryResult(Summary, Suggesting):
     def _text(self, step: Instruction) -> str:
         if isinstance(step, str):
             return step
-        if step.command != "kubectl":
-            return ShellLine(self.render(step))
-        return ShellLine(self.kubectl.line(*step.arguments, output_file=str(step.options.get("output_file", ""))))
+        if isinstance(step, KubectlCall):
+            return ShellLine(step.line(self.kubectl))
+        return ShellLine(self.render(step))
 
     def _pvc_lines(self) -> Iterator[tuple[str, str]]:
         for steps in self.pvc_steps:
@@ -430,7 +433,7 @@ class RecoveryResult(Summary, Suggesting):
         kept_snapshot = self.kept
         if self.cleanup and not self.cleanup.is_deleted:
             kept_snapshot = self.cleanup.path
-        steps = tuple(ManualStep(text=self._text(step), is_command=isinstance(step, NextStep)) for step in self.steps)
+        steps = tuple(ManualStep(text=self._text(step), is_command=not isinstance(step, str)) for step in self.steps)
         commands = []
         preconditions: list[str] = []
         for pvc in self.pvc_steps:

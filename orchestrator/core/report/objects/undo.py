@@ -8,11 +8,11 @@ from orchestrator.core.changes.pruning import Loss
 from orchestrator.core.changes.revisions import RevisionRange
 from orchestrator.core.changes.undo import Undo
 from orchestrator.core.changes.undo_scope import LeftBecause
-from orchestrator.core.inventory.ssh_command import SshRoute
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.objects.recovery import RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.report.changes.action_lines import contrast_values
-from orchestrator.core.text import ShellLine, pluralize, shell_line, truncate_list
+from orchestrator.core.text import ShellLine, pluralize, truncate_list
 from orchestrator.errors import (
     HaltedError,
     NextStep,
@@ -102,22 +102,6 @@ def field_lines(item: RecoveryItem) -> Iterator[str]:
             yield line
         else:
             yield from (f"~ {one.path}{ending}:", f"from {live}", f"to {restored}")
-
-
-@dataclass(frozen=True, slots=True)
-class KubectlCommand:
-    """How the operator runs kubectl on this cluster, whatever their current context is. ``route`` leads to a master."""
-
-    options: tuple[str, ...]
-    route: SshRoute | None = None
-
-    def line(self, *words: str, output_file: str = "") -> str:
-        command = shell_line(("kubectl", *self.options, *words))
-        if output_file:
-            command += f" > {shell_line((output_file,))}"
-        if self.route is None:
-            return command
-        return shell_line((*self.route.argv("-t"), command if self.route.user == "root" else f"sudo {command}"))
 
 
 @dataclass(frozen=True, slots=True)

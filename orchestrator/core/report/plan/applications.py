@@ -7,6 +7,7 @@ from orchestrator.core.applications.nodes import UNSEEN_WORKERS
 from orchestrator.core.applications.writes import written_kind
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import unreleased_leaders, unreleased_writes
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand, patch_text
 from orchestrator.core.leaders.wording import leader_commands, leader_effects
 from orchestrator.core.model.applications import (
     Applications,
@@ -24,7 +25,7 @@ from orchestrator.core.report.plan.jobs import SUSPENSIONS, job_releases
 from orchestrator.core.report.plan.placement import placement_lines
 from orchestrator.core.report.plan.protection import gap_lines
 from orchestrator.core.report.plan.recreation import recreation_advice
-from orchestrator.core.text import printable, shell_line
+from orchestrator.core.text import printable
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.kubernetes.outlines import display_kind
 
@@ -147,53 +148,53 @@ def check_lines(
     return tuple(("check", text) for text in texts)
 
 
-def release_lines(plan: Plan, health: ApplicationHealth | None = None) -> tuple[Release, ...]:
+def release_lines(plan: Plan, kubectl: KubectlCommand, health: ApplicationHealth | None = None) -> tuple[Release, ...]:
     """Return a sentence and a command for each object that the restore has suspended, retained or fenced."""
-    releases = urgent_releases(plan, health)
+    releases = urgent_releases(plan, kubectl, health)
     if plan.restores_snapshot:
-        releases += write_releases(held_writes(plan, health))
-        releases += recreation_advice(plan.applications or Applications())
+        releases += write_releases(held_writes(plan, health), kubectl)
+        releases += recreation_advice(plan.applications or Applications(), kubectl)
     return tuple((printable(sentence), printable(command)) for sentence, command in releases)
 
 
-def urgent_releases(plan: Plan, health: ApplicationHealth | None) -> list[Release]:
+def urgent_releases(plan: Plan, kubectl: KubectlCommand, health: ApplicationHealth | None) -> list[Release]:
     """Return the commands for databases and disks, which may be down until the operator acts."""
-    releases = list(leader_commands(unreleased_leaders(plan, health), health.reset_delays if health else ()))
-    releases += disk_advice(plan.applications or Applications(), health)
+    releases = list(leader_commands(unreleased_leaders(plan, health), kubectl, health.reset_delays if health else ()))
+    releases += disk_advice(plan.applications or Applications(), health, kubectl)
     return releases
 
 
 def held_writes(plan: Plan, health: ApplicationHealth | None) -> list[ProtectiveWrite]:
     """Return the writes that leave a command to the operator. Those that the run waits for come first."""
-    writes = [write for write in unreleased_writes(plan, health) if write_releases([write])]
+    writes = [write for write in unreleased_writes(plan, health) if write_releases([write], WITHOUT_MASTER)]
     return sorted(writes, key=lambda write: not write.awaits_operator)
 
 
-def write_releases(writes: Iterable[ProtectiveWrite]) -> list[Release]:
+def write_releases(writes: Iterable[ProtectiveWrite], kubectl: KubectlCommand) -> list[Release]:
     releases: list[Release] = []
     for write in writes:
-        releases += job_releases(write)
-        if release := _release_volume(write):
+        releases += job_releases(write, kubectl)
+        if release := _release_volume(write, kubectl):
             releases.append(release)
     return releases
 
 
-def _release_volume(write: ProtectiveWrite) -> tuple[str, str] | None:
+def _release_volume(write: ProtectiveWrite, kubectl: KubectlCommand) -> tuple[str, str] | None:
     name = write.name
     if write.kind is WriteKind.RETAIN_VOLUME and write.argument:
         sentence = (
             f"PVC {write.argument} is bound to its older PV again. What was written since the PVC was recreated is on "
             f"PV {name}, which was retained. This shows its disk:"
         )
-        return sentence, shell_line(["kubectl", "describe", f"pv/{name}"])
+        return sentence, kubectl.line("describe", f"pv/{name}")
     if write.kind is WriteKind.RESERVE_VOLUME and write.old_policy == "Retain":
         sentence = f"PV {name} is reserved for PVC {write.argument}. Recreate the PVC, then check that it is bound:"
-        return sentence, shell_line(["kubectl", "get", f"pv/{name}"])
+        return sentence, kubectl.line("get", f"pv/{name}")
     if write.old_policy not in ("Delete", "Recycle"):
         return None
-    patch = f'{{"spec":{{"persistentVolumeReclaimPolicy":"{write.old_policy}"}}}}'
+    patch = patch_text({"spec": {"persistentVolumeReclaimPolicy": write.old_policy}})
     if write.kind is WriteKind.RESERVE_VOLUME:
         sentence = f"PV {name} is reserved for PVC {write.argument}. Recreate the PVC, then reset the reclaim policy:"
     else:
         sentence = f"PV {name} was retained. Only if its data may be DELETED, reset its reclaim policy:"
-    return sentence, shell_line(["kubectl", "patch", f"pv/{name}", "-p", patch])
+    return sentence, kubectl.line("patch", f"pv/{name}", "-p", patch)

@@ -5,11 +5,10 @@ What someone has suspended or deleted since the snapshot may have caused the res
 
 from collections.abc import Iterable
 
+from orchestrator.core.inventory.kubectl import KubectlCommand, patch_text
 from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCause, WriteKind
 from orchestrator.core.model.job_work import RunOutcome, UnrepeatedRun
-from orchestrator.core.text import shell_line
 from orchestrator.core.times import to_unix_time
-from orchestrator.frozen import canonical_text
 
 SUSPENSIONS = {
     SuspensionCause.FAILED: "it has failed since the snapshot",
@@ -40,25 +39,25 @@ def reverted_work_subject(write: ProtectiveWrite) -> str:
     return f"{kind} {write.name}"
 
 
-def job_releases(write: ProtectiveWrite) -> tuple[tuple[str, str], ...]:
+def job_releases(write: ProtectiveWrite, kubectl: KubectlCommand) -> tuple[tuple[str, str], ...]:
     """Return nothing if the write leaves nothing to do, or is not about a Job."""
     if write.kind is WriteKind.SUSPEND_JOB:
-        return suspended_job_commands(write)
+        return suspended_job_commands(write, kubectl)
     if write.kind is WriteKind.SUSPEND_CRON_JOB:
         sentence = f"CronJob {write.name} is still suspended, as it was before the restore:"
-        return ((sentence, _kubectl("get", "cronjob", write.name)),)
+        return ((sentence, kubectl.line(*_on_object("get", "cronjob", write.name))),)
     run = write.run
     if run is None and write.kind is WriteKind.SKIP_RUNS and not write.is_done:  # a plan before format 19
         run = UnrepeatedRun(outcome=RunOutcome.UNKNOWN, cron_job=write.name, due_utc=write.argument)
     if run is None or (run.outcome in (RunOutcome.SUCCEEDED, RunOutcome.WITHDRAWN) and not run.reverted):
         return ()
-    return ((_describe_run(write.name, run), _start_command(write.name, run)),)
+    return ((_describe_run(write.name, run), _start_command(write.name, run, kubectl)),)
 
 
-def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...]:
+def suspended_job_commands(write: ProtectiveWrite, kubectl: KubectlCommand) -> tuple[tuple[str, str], ...]:
     """Return the choices. A tired operator takes the first, so it must not repeat a payment."""
-    delete = _kubectl("delete", "job", write.name)
-    resume = _kubectl("patch", "job", write.name, "-p", '{"spec":{"suspend":false}}')
+    delete = kubectl.line(*_on_object("delete", "job", write.name))
+    resume = kubectl.line(*_on_object("patch", "job", write.name), "-p", patch_text({"spec": {"suspend": False}}))
     state = f"Job {write.name} is suspended"
     if write.cause:
         state += f", because {SUSPENSIONS[write.cause]}"
@@ -67,7 +66,7 @@ def suspended_job_commands(write: ProtectiveWrite) -> tuple[tuple[str, str], ...
     if write.run and write.run.reverted:
         state += f". {_describe_reverted(write.run.reverted)}"
     if write.cause is SuspensionCause.SUSPENDED:
-        return ((f"{state}:", _kubectl("get", "job", write.name)),)
+        return ((f"{state}:", kubectl.line(*_on_object("get", "job", write.name))),)
     if write.run and write.run.outcome is RunOutcome.WITHDRAWN:
         return ((f"{state}. If it must still run, unset its `spec.suspend`. Otherwise, delete it:", delete),)
     if write.cause in _COMPLETED:
@@ -105,22 +104,23 @@ def _describe_reverted(objects: Iterable[str]) -> str:
     return f"It may have written {', '.join(objects)}, which the restore reverts"
 
 
-def _start_command(full_name: str, run: UnrepeatedRun) -> str:
+def _start_command(full_name: str, run: UnrepeatedRun, kubectl: KubectlCommand) -> str:
     namespace, _, name = full_name.partition("/")
     suffix = int(to_unix_time(run.due_utc)) if run.due_utc else "again"
     new_name = f"{name[:_LONGEST_STEM]}-{suffix}"
     if run.cron_job:
         source = f"--from=cronjob/{run.cron_job.partition('/')[2]}"
-        return shell_line(("kubectl", "-n", namespace, "create", "job", source, new_name))
+        return kubectl.line("-n", namespace, "create", "job", source, "--", new_name)
     # A finished Job cannot be started again, and its copy must get a selector of its own.
     copy = {
         "metadata": {"name": new_name, "labels": _GENERATED_LABELS, "ownerReferences": None},
         "spec": {"selector": None, "manualSelector": None, "template": {"metadata": {"labels": _GENERATED_LABELS}}},
     }
-    edit = _kubectl("patch", "job", full_name, "--dry-run=client", "--type=merge", "-oyaml", "-p", canonical_text(copy))
-    return f"{edit} | kubectl create -f-"
+    options = ("--dry-run=client", "--type=merge", "-oyaml", "-p", patch_text(copy))
+    edit = kubectl.call(*_on_object("patch", "job", full_name), *options)
+    return kubectl.script(f"{edit} | {kubectl.call('create', '-f-')}")
 
 
-def _kubectl(verb: str, resource: str, full_name: str, *options: str) -> str:
+def _on_object(verb: str, resource: str, full_name: str) -> tuple[str, ...]:
     namespace, _, name = full_name.rpartition("/")
-    return shell_line(("kubectl", "-n", namespace, verb, f"{resource}/{name}", *options))
+    return "-n", namespace, verb, f"{resource}/{name}"

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Sequence
 
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.parking import ParkedPod
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.documents import ParkedPodEntry
@@ -25,7 +26,7 @@ def planned_lines(plan: Plan, *, shows_all: bool) -> Lines:
     return tuple(lines)
 
 
-def released_lines(plan: Plan, parked: Sequence[StillParked], *, is_verbose: bool) -> Lines:
+def released_lines(plan: Plan, parked: Sequence[StillParked], kubectl: KubectlCommand, *, is_verbose: bool) -> Lines:
     """Advise recreating the released pods, because a pod's scheduler name is immutable."""
     waiting = {entry.pod.uid for entry in parked}
     bound = [pod for pod in planned_pods(plan) if pod.node]
@@ -38,7 +39,7 @@ def released_lines(plan: Plan, parked: Sequence[StillParked], *, is_verbose: boo
     reason = f"a released pod keeps the scheduler name {SCHEDULER}, so a copy that Velero restores would stay Pending"
     return (
         ("released", f"{join_names(names)}: {advice}; {reason}"),
-        ("", ShellLine(f"kubectl get pods -A --field-selector spec.schedulerName={SCHEDULER}")),
+        ("", ShellLine(kubectl.line("get", "pods", "-A", "--field-selector", f"spec.schedulerName={SCHEDULER}"))),
     )
 
 
@@ -51,13 +52,13 @@ def describe_parking(pod: ParkedPod) -> str:
     return f"pod {pod.name} will stay Pending until {condition}, then be recreated, because its Node is gone"
 
 
-def still_parked_lines(parked: Sequence[StillParked]) -> Lines:
+def still_parked_lines(parked: Sequence[StillParked], kubectl: KubectlCommand) -> Lines:
     """List the first few pods with their release commands, and the rest by name. `--json` has every command."""
     lines = []
     for entry in parked[:MAX_LISTED]:
         lines += [
             ("parked", printable(f"pod {entry.pod.name}: {entry.reason}")),
-            ("", ShellLine(release_command(entry.pod))),
+            ("", ShellLine(release_command(entry.pod, kubectl))),
         ]
     if rest := parked[MAX_LISTED:]:
         names = ", ".join(entry.pod.name for entry in rest)
@@ -67,24 +68,24 @@ def still_parked_lines(parked: Sequence[StillParked]) -> Lines:
     return tuple(lines)
 
 
-def parked_entries(parked: Sequence[StillParked]) -> tuple[ParkedPodEntry, ...]:
+def parked_entries(parked: Sequence[StillParked], kubectl: KubectlCommand) -> tuple[ParkedPodEntry, ...]:
     return tuple(
         ParkedPodEntry(
-            name=entry.pod.name, node=entry.pod.node, reason=entry.reason, command=release_command(entry.pod)
+            name=entry.pod.name, node=entry.pod.node, reason=entry.reason, command=release_command(entry.pod, kubectl)
         )
         for entry in parked
     )
 
 
-def release_command(pod: ParkedPod) -> str:
+def release_command(pod: ParkedPod, kubectl: KubectlCommand) -> str:
     """Return a shell line. It includes the pod's UID, so it cannot affect another pod of that name."""
     namespace, _, name = pod.name.partition("/")
     path = f"/api/v1/namespaces/{namespace}/pods/{name}"
     if pod.node:
         body: dict[str, object] = {"metadata": {"name": name, "uid": pod.uid}, "target": {"name": pod.node}}
-        kubectl = ["kubectl", "create", "--raw", f"{path}/binding", "-f", "-"]
+        request = kubectl.call("create", "--raw", f"{path}/binding", "-f", "-")
     else:
         body = {"preconditions": {"uid": pod.uid}}
-        kubectl = ["kubectl", "delete", "--raw", path, "-f", "-"]
+        request = kubectl.call("delete", "--raw", path, "-f", "-")
     echo = ["echo", json.dumps(body, separators=(",", ":"))]
-    return printable(f"{shell_line(echo)} | {shell_line(kubectl)}")
+    return kubectl.script(f"{shell_line(echo)} | {request}")

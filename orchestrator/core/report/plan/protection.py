@@ -2,10 +2,11 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from orchestrator.core.inventory.kubectl import KubectlCommand, choose_kubectl
 from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCause, WriteKind
 from orchestrator.core.model.leaders import LeaderAction
 from orchestrator.core.model.plan import Plan
-from orchestrator.core.report.output import Lines, labelled
+from orchestrator.core.report.output import Lines, labelled, with_placeholder_note
 from orchestrator.core.report.plan.jobs import (
     announce_suspension,
     has_reverted_work,
@@ -29,10 +30,14 @@ def protection_lines(plan: Plan) -> Lines:
     if edits := _other_edits(plan):
         texts.append(edits)
     lines = labelled("protection", (*texts, *gap_lines(plan)))
-    return lines + reverted_work_lines("not repeated", plan.protective_writes, is_planned=True)
+    kubectl = choose_kubectl(plan.inventory)
+    lines += reverted_work_lines("not repeated", plan.protective_writes, kubectl, is_planned=True)
+    return with_placeholder_note(lines)
 
 
-def reverted_work_lines(label: str, writes: Iterable[ProtectiveWrite], *, is_planned: bool = False) -> Lines:
+def reverted_work_lines(
+    label: str, writes: Iterable[ProtectiveWrite], kubectl: KubectlCommand, *, is_planned: bool = False
+) -> Lines:
     """Return the commands for the first few runs whose work the restore may revert, and the names of the others."""
     reverted = list(filter(has_reverted_work, writes))
     lines = []
@@ -40,7 +45,7 @@ def reverted_work_lines(label: str, writes: Iterable[ProtectiveWrite], *, is_pla
         if is_planned and write.kind is WriteKind.SUSPEND_JOB:
             lines.append((label, announce_suspension(write)))
             continue
-        for sentence, command in job_releases(write):
+        for sentence, command in job_releases(write, kubectl):
             lines += [(label, sentence), ("", ShellLine(command))]
     if others := ", ".join(map(reverted_work_subject, reverted[MAX_LISTED:])):
         lines.append((label, f"the work of these may be reverted too, and the report has their commands: {others}"))

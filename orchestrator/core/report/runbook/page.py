@@ -13,6 +13,7 @@ from itertools import filterfalse, groupby, zip_longest
 from jinja2 import DictLoader, Environment, StrictUndefined
 
 from orchestrator.core.inventory.declared import Sudo
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.model.hooks import LocalHook
 from orchestrator.core.model.packed_plan import print_whole_plan
@@ -110,7 +111,7 @@ def runbook_markdown(plan: Plan, templates: Mapping[str, str], name: str, saved:
         plan=plan,
         here=RUNBOOK_MACHINE[0],
         databases=join_names([leader.subject for leader in plan.leaders]),
-        releases=release_lines(plan),
+        releases=release_lines(plan, IN_RUNBOOK),
         headline=plan_headline(plan),
         summary=(*warning_lines(plan), *summary_lines(plan, shows_all=True)),
         hosts=[(plan.inventory.host(host), plan.host_keys.get(host, "")) for host in hosts],

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from orchestrator.core.inventory.kubectl import PLACEHOLDER, PLACEHOLDER_NOTE
 from orchestrator.core.model.restored_state import RestoredState
 from orchestrator.core.text import one_line, pluralize, printable
 from orchestrator.core.verification.evidence import Evidence, ResourceEvidence, StaleKind
@@ -100,5 +101,7 @@ def stale_lines(evidence: Evidence, kind: StaleKind, *, lists_all: bool) -> Iter
     shown = stale_objects if lists_all else stale_objects[:MAX_STALE_OBJECTS]
     for stale in shown:
         yield f"  {f'on {stale.host}: ' if stale.host else ''}{one_line(stale.command)}"
+    if any(PLACEHOLDER in stale.command for stale in shown):
+        yield f"  {PLACEHOLDER_NOTE}"
     if hidden_count := len(stale_objects) - len(shown):
         yield f"  and {hidden_count:,} more, which the report lists"

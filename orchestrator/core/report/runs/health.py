@@ -1,9 +1,9 @@
 """Sentences about whether the applications are ready after a restore or a rollback."""
 
-import json
 from collections.abc import Mapping, Sequence
 
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook, MissingWorkload
+from orchestrator.core.inventory.kubectl import KubectlCommand, patch_text
 from orchestrator.core.report.output import Lines
 from orchestrator.core.text import (
     MAX_LISTED,
@@ -13,10 +13,9 @@ from orchestrator.core.text import (
     join_names,
     pluralize,
     printable,
-    shell_line,
     truncate_list,
 )
-from orchestrator.errors import NextStep, UnverifiedError, suggest_external
+from orchestrator.errors import NextStep, UnverifiedError
 
 NOT_READY_LABEL = "not ready"
 WEBHOOK_LABEL = "webhook"
@@ -70,7 +69,11 @@ def describe_webhook(webhook: FailingWebhook) -> str:
 
 
 def health_lines(
-    health: ApplicationHealth, effects: Mapping[str, str] | None = None, *, is_verbose: bool = False
+    health: ApplicationHealth,
+    kubectl: KubectlCommand,
+    effects: Mapping[str, str] | None = None,
+    *,
+    is_verbose: bool = False,
 ) -> Lines:
     """Return one line per unhealthy workload or webhook. A workload's line includes its entry in ``effects``."""
 
@@ -91,36 +94,37 @@ def health_lines(
     lines += [("check", printable(text)) for text in truncate_list(health.unprotected)]
     if is_verbose:
         lines += [("also written", printable(text)) for text in truncate_list(health.later_writes)]
-    for sentence, command in map(webhook_command, health.failing_webhooks[:MAX_LISTED]):
+    for webhook in health.failing_webhooks[:MAX_LISTED]:
+        sentence, command = webhook_command(webhook, kubectl)
         lines += [(WEBHOOK_LABEL, sentence), ("", ShellLine(command))]
     return tuple(lines)
 
 
-def webhook_command(webhook: FailingWebhook) -> tuple[str, str]:
+def webhook_command(webhook: FailingWebhook, kubectl: KubectlCommand) -> tuple[str, str]:
     """Return a sentence, and the command that lets writes pass the webhook."""
-    change = json.dumps({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]}, separators=(",", ":"))
+    change = patch_text({"webhooks": [{"name": webhook.name, "failurePolicy": "Ignore"}]})
     sentence = f"{describe_webhook(webhook)}. Fix the webhook, or allow these writes without it:"
-    return sentence, shell_line(("kubectl", "patch", webhook.configuration, "-p", change))
+    return sentence, kubectl.line("patch", webhook.configuration, "-p", change)
 
 
-def investigate(health: ApplicationHealth) -> NextStep | None:
+def investigate(health: ApplicationHealth, kubectl: KubectlCommand) -> NextStep | None:
     """Return the command that shows details of the first problem. A webhook may be the cause of the others."""
     if health.blocking_webhooks:
-        return suggest_external("kubectl", "describe", health.blocking_webhooks[0].configuration)
+        return kubectl.step("describe", health.blocking_webhooks[0].configuration)
     workloads = [workload for workload in health.not_back if workload.pod] or health.not_back
-    return investigate_workload(workloads[0]) if workloads else None
+    return investigate_workload(workloads[0], kubectl) if workloads else None
 
 
-def investigate_workload(workload: MissingWorkload) -> NextStep:
+def investigate_workload(workload: MissingWorkload, kubectl: KubectlCommand) -> NextStep:
     if workload.pod:
-        return suggest_external("kubectl", "describe", "-n", workload.namespace, f"pod/{workload.pod}")
-    return suggest_external("kubectl", "get", "events", "-n", workload.namespace)
+        return kubectl.step("describe", "-n", workload.namespace, f"pod/{workload.pod}")
+    return kubectl.step("get", "events", "-n", workload.namespace)
 
 
-def unhealthy_error(health: ApplicationHealth | None) -> UnhealthyError | None:
+def unhealthy_error(health: ApplicationHealth | None, kubectl: KubectlCommand) -> UnhealthyError | None:
     """``health`` is None if no API server could be queried."""
     problems = describe_problems(health) if health else _UNCONFIRMED
     if problems is None:
         return None
-    show_pods = suggest_external("kubectl", "get", "pods", "--all-namespaces")
+    show_pods = kubectl.next_step("get", "pods", "--all-namespaces")
     return UnhealthyError(f"the run is complete, but {problems}", show_pods)

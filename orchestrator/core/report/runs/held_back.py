@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.applications import Applications, ProtectiveWrite, WriteKind
 from orchestrator.core.model.job_work import RunOutcome
 from orchestrator.core.model.plan import Plan
@@ -41,18 +42,18 @@ _ORDINARY = {
 _UNFINISHED_RUNS = {RunOutcome.FAILED: "failed run", RunOutcome.INTERRUPTED: "interrupted run"}
 
 
-def held_back_lines(plan: Plan, health: ApplicationHealth | None, *, lists_all: bool) -> Lines:
+def held_back_lines(plan: Plan, kubectl: KubectlCommand, health: ApplicationHealth | None, *, lists_all: bool) -> Lines:
     if lists_all:
-        return _with_commands(release_lines(plan, health))
-    lines = _with_commands(urgent_releases(plan, health))
+        return _with_commands(release_lines(plan, kubectl, health))
+    lines = _with_commands(urgent_releases(plan, kubectl, health))
     if not plan.restores_snapshot:
         return lines
     writes = held_writes(plan, health)
-    lines += _lasting_lines([write for write in writes if is_lasting_suspension(write)])
-    lines += _recreation_lines(plan.applications or Applications())
-    lines += reverted_work_lines(_LABEL, writes)
+    lines += _lasting_lines([write for write in writes if is_lasting_suspension(write)], kubectl)
+    lines += _recreation_lines(plan.applications or Applications(), kubectl)
+    lines += reverted_work_lines(_LABEL, writes, kubectl)
     ordinary = [write for write in writes if not (is_lasting_suspension(write) or has_reverted_work(write))]
-    return lines + _ordinary_lines(ordinary)
+    return lines + _ordinary_lines(ordinary, kubectl)
 
 
 def _with_commands(releases: Iterable[Release]) -> Lines:
@@ -62,29 +63,32 @@ def _with_commands(releases: Iterable[Release]) -> Lines:
     return tuple(lines)
 
 
-def _lasting_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
-    lines = _with_commands(write_releases(writes[:MAX_LISTED]))
+def _lasting_lines(writes: Sequence[ProtectiveWrite], kubectl: KubectlCommand) -> Lines:
+    lines = _with_commands(write_releases(writes[:MAX_LISTED], kubectl))
     if others := ", ".join(map(suspended_subject, writes[MAX_LISTED:])):
         lines += ((_LABEL, f"these are suspended too, and the report has their commands: {others}"),)
     return lines
 
 
-def _recreation_lines(applications: Applications) -> Lines:
-    advice = list(recreation_advice(applications))
+def _recreation_lines(applications: Applications, kubectl: KubectlCommand) -> Lines:
+    advice = list(recreation_advice(applications, kubectl))
     lines = _with_commands(advice[:MAX_LISTED])
     if others := advice[MAX_LISTED:]:
         lines += ((_LABEL, f"and {len(others):,} more for new addresses, which the report lists"),)
     return lines
 
 
-def _ordinary_lines(writes: Sequence[ProtectiveWrite]) -> Lines:
+def _ordinary_lines(writes: Sequence[ProtectiveWrite], kubectl: KubectlCommand) -> Lines:
     worst_first = sorted(writes, key=_rank)
     if len(worst_first) <= 1:
-        return _with_commands(write_releases(worst_first))
+        return _with_commands(write_releases(worst_first, kubectl))
     worst, *others = worst_first
     counts = Counter(map(_noun, others))
     rest = ", ".join(pluralize(count, noun) for noun, count in counts.items())
-    return (*_with_commands(write_releases([worst])), (_LABEL, f"the report has the commands for the rest: {rest}"))
+    return (
+        *_with_commands(write_releases([worst], kubectl)),
+        (_LABEL, f"the report has the commands for the rest: {rest}"),
+    )
 
 
 def _rank(write: ProtectiveWrite) -> tuple[bool, int]:

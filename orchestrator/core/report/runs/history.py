@@ -7,6 +7,7 @@ from typing import Literal, override
 from pydantic import Field
 
 from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.documents import ParkedPodEntry
@@ -97,6 +98,7 @@ class RunList(Suggesting):
     diagnosis: Diagnosis | None = None
     no_diagnosis: str = ""
     parked_pods: Sequence[StillParked] = ()
+    kubectl: KubectlCommand = WITHOUT_MASTER
 
     @property
     def title(self) -> str:
@@ -118,7 +120,7 @@ class RunList(Suggesting):
             silent=tuple(self.unreachable),
             down=down_json(self.down),
             diagnosis=self.diagnosis.text if self.diagnosis else self.no_diagnosis,
-            parked_pods=parked_entries(self.parked_pods),
+            parked_pods=parked_entries(self.parked_pods, self.kubectl),
         )
 
 

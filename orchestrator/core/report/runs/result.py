@@ -8,6 +8,7 @@ from orchestrator.core.backups.cluster_schedule import MissingSchedule
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import fenced_databases
 from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
@@ -17,7 +18,7 @@ from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
-from orchestrator.core.report.output import Lines, Suggesting, Summary
+from orchestrator.core.report.output import Lines, Suggesting, Summary, with_placeholder_note
 from orchestrator.core.report.plan.applications import (
     check_lines,
     effects_by_subject,
@@ -58,11 +59,11 @@ from orchestrator.core.text import (
 from orchestrator.core.verification.api_check import ApiCheckResult
 from orchestrator.core.verification.evidence import Evidence
 from orchestrator.core.verification.old_pods import RESTART_OLD_PODS
-from orchestrator.errors import AwaitsOperatorError, NextStep, OrchestratorError, suggest_command, suggest_external
+from orchestrator.errors import AwaitsOperatorError, NextStep, OrchestratorError, suggest_command
 
 _SHORTEST_SLEEP_S = 5
 """Sleep looks like a forward jump of the clock. Shorter jumps are not reported, because NTP makes them routinely."""
-_LONGEST_PRINTED_COMMAND = 160
+_LONGEST_PRINTED_ARGUMENTS = 160
 
 
 @dataclass(frozen=True)
@@ -82,6 +83,7 @@ class CompletedRun(Summary, Suggesting):
         command_files: The path of the file that holds each long command. The screen shows it instead of the command.
         next_backup: Takes the backup with which the WAL archive's next window begins.
         missing_schedule: The new masters that lack the backup schedule.
+        kubectl: How the operator reaches the cluster after the run.
     """
 
     plan: Plan
@@ -97,6 +99,7 @@ class CompletedRun(Summary, Suggesting):
     command_files: Mapping[str, str] = field(default_factory=dict)
     next_backup: NextStep | None = None
     missing_schedule: MissingSchedule | None = None
+    kubectl: KubectlCommand = WITHOUT_MASTER
 
     @property
     def late_masters(self) -> tuple[str, ...]:
@@ -126,9 +129,12 @@ class CompletedRun(Summary, Suggesting):
 
     def long_commands(self) -> list[str]:
         """Return the commands that belong in files. Those with bash's `$'...'` do not, because `sh` may misread it."""
+        if self.kubectl.has_placeholder:  # the operator must edit each command
+            return []
         commands = [text for _, text in self._screen_lines() if isinstance(text, ShellLine)]
         portable = [command for command in commands if "$'" not in command]
-        return [command for command in portable if len(command) > _LONGEST_PRINTED_COMMAND]
+        longest = len(self.kubectl.line()) + _LONGEST_PRINTED_ARGUMENTS
+        return [command for command in portable if len(command) > longest]
 
     def _screen_lines(self) -> Lines:
         """Leave out each command that follows as a task of the error, and the sentence above it."""
@@ -146,8 +152,9 @@ class CompletedRun(Summary, Suggesting):
     def lines(self) -> Lines:
         short_forms = {command: ShellLine(shell_line(("sh", path))) for command, path in self.command_files.items()}
         lines = tuple((label, short_forms.get(text, text)) for label, text in self._screen_lines())
-        if short_forms:  # a file hides that it runs kubectl, and `sh` has none of the operator's aliases
-            lines += (("", "each `sh` file runs kubectl in its current context; the report has the commands in full"),)
+        lines = with_placeholder_note(lines)
+        if short_forms:
+            lines += (("", f"each `sh` file acts on {self.kubectl.master}; the report has the commands in full"),)
         if self.next_backup:
             lines += (("WAL archive", "no moment from here on can be recovered until the next backup; to take one:"),)
             lines += (("", ShellLine(self.render(self.next_backup))),)
@@ -155,7 +162,7 @@ class CompletedRun(Summary, Suggesting):
             lines += (("backups", f"{missing.description}; to install it:"), ("", ShellLine(self.render(missing.step))))
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
             return lines
-        command = self.render(next_command(self.plan, self.result, self.served, self.health))
+        command = self.render(next_command(self.plan, self.result, self.kubectl, self.served, self.health))
         if self.plan.kind is PlanKind.JOIN and self.evidence and any(member.alarms for member in self.evidence.members):
             command = ""  # etcd refuses writes, and `check` says how to clear the alarm
         command = command or self.render(suggest_command("check"))  # a snapshot from a pipe cannot be read again
@@ -186,7 +193,7 @@ class CompletedRun(Summary, Suggesting):
         listed = listed_workloads(health, is_verbose=self.is_verbose)
         listed |= {moved.subject for moved in self.plan.moved_disks}
         checks = check_lines(self.plan, listed, self.served, lists_all=lists_all)
-        return (*checks, *health_lines(health, effects, is_verbose=self.is_verbose))
+        return (*checks, *health_lines(health, self.kubectl, effects, is_verbose=self.is_verbose))
 
     def _time_lines(self) -> Lines:
         result = self.result
@@ -247,10 +254,10 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("excluded", _describe_left_out(plan)))
         lines += [(DOWN_LABEL, line) for line in down_lines(result.down)]
         lines += [("static pods", line) for line in group_reasons(self.static_pods)]
-        lines += released_lines(plan, result.parked_pods, is_verbose=self.is_verbose)
-        lines += held_back_lines(plan, self.health, lists_all=lists_all)
+        lines += released_lines(plan, result.parked_pods, self.kubectl, is_verbose=self.is_verbose)
+        lines += held_back_lines(plan, self.kubectl, self.health, lists_all=lists_all)
         lines += self._workload_lines(lists_all=lists_all)
-        lines += still_parked_lines(result.parked_pods)
+        lines += still_parked_lines(result.parked_pods, self.kubectl)
         lines += [("report", self.report)] if self.report else []
         if plan.leaves_no_quorum:
             lines.append(("applications", f"the Kubernetes API is down; {KEEP_RUNNING}"))
@@ -281,7 +288,7 @@ class CompletedRun(Summary, Suggesting):
             failed_workers=result.failed_workers,
             unstopped_hosts=result.unstopped_hosts,
             unreleased_hosts=result.unreleased_hosts,
-            parked_pods=parked_entries(result.parked_pods),
+            parked_pods=parked_entries(result.parked_pods, self.kubectl),
             old_data=old_data_paths(plan),
             hosts_file_kept=tuple(masters_keeping_hosts_entries(plan)),
             report=self.report,
@@ -294,7 +301,8 @@ class CompletedRun(Summary, Suggesting):
             next_backup=self.render(self.next_backup) if self.next_backup else "",
             install_schedule=self.render(self.missing_schedule.step) if self.missing_schedule else "",
             held_back=tuple(
-                SuggestedCommand(command=command, meaning=text) for text, command in release_lines(plan, self.health)
+                SuggestedCommand(command=command, meaning=text)
+                for text, command in release_lines(plan, self.kubectl, self.health)
             ),
         )
 
@@ -367,7 +375,11 @@ def _describe_left_out(plan: Plan) -> str:
 
 
 def next_command(
-    plan: Plan, result: RunResult, served: ApiCheckResult | None = None, health: ApplicationHealth | None = None
+    plan: Plan,
+    result: RunResult,
+    kubectl: KubectlCommand,
+    served: ApiCheckResult | None = None,
+    health: ApplicationHealth | None = None,
 ) -> NextStep:
     """Return the command to suggest after a run.
 
@@ -379,15 +391,15 @@ def next_command(
         return _next_without_quorum(plan)
     if result.down:  # `unlock` has freed the hosts, but a member that failed is still down
         return suggest_command("join", next(iter(result.down)))
-    if served and served.next_step:
-        return served.next_step
-    if release := first_release_step(fenced_databases(plan, health)):
-        return release
+    if served and (details := served.next_step(kubectl)):
+        return details
+    if release := first_release_step(fenced_databases(plan, health), kubectl):
+        return kubectl.as_next(release)
     if result.old_pods:
         return RESTART_OLD_PODS
-    if health and (details := investigate(health)):
-        return details
-    return _next_after_success(plan)
+    if health and (details := investigate(health, kubectl)):
+        return kubectl.as_next(details)
+    return _next_after_success(plan, kubectl)
 
 
 def _next_without_quorum(plan: Plan) -> NextStep:
@@ -398,7 +410,7 @@ def _next_without_quorum(plan: Plan) -> NextStep:
     return suggest_command(command, **restore_choices(plan))
 
 
-def _next_after_success(plan: Plan) -> NextStep:
+def _next_after_success(plan: Plan, kubectl: KubectlCommand) -> NextStep:
     if plan.kind is PlanKind.SCHEDULE:
         return suggest_command("backup status")
     if plan.kind is PlanKind.PUT_BACK:  # it knows which member may start, and which must join or be restored
@@ -411,7 +423,7 @@ def _next_after_success(plan: Plan) -> NextStep:
         return suggest_command("join", plan.inventory.left_out[0].name)
     if plan.inventory.left_out and plan.kind is PlanKind.JOIN:  # the next master may need a repair or a new machine
         return suggest_command("check", gone=None)
-    return suggest_external("kubectl", "get", "nodes,pods", "--all-namespaces")
+    return kubectl.next_step("get", "nodes,pods", "--all-namespaces")
 
 
 def _lacks_quorum(plan: Plan) -> bool:

@@ -7,6 +7,7 @@ from typing import Any, Literal, override
 from pydantic import Field
 
 from orchestrator.core.hosts.host_facts import RunLock
+from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.component import StillDown
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -307,6 +308,7 @@ class RunStatus(Suggesting):
     unreachable: Sequence[str] = ()
     shows_history: bool = False
     parked_pods: Sequence[StillParked] = ()
+    kubectl: KubectlCommand = WITHOUT_MASTER
 
     @override
     def document(self) -> StatusDocument:
@@ -326,7 +328,7 @@ class RunStatus(Suggesting):
             holders=dict(self.run_locks),
             phases=tuple(_phase_status(phase_state) for phase_state in phase_states(plan, self.records)),
             history=tuple(dict(event) for event in self.history),
-            parked_pods=parked_entries(self.parked_pods),
+            parked_pods=parked_entries(self.parked_pods, self.kubectl),
             down=down_json(summary.down),
         )
 

@@ -9,6 +9,7 @@ from copy import replace
 from dataclasses import dataclass
 from typing import Literal, override
 
+from orchestrator.core.inventory.kubectl import PLACEHOLDER_NOTE, choose_kubectl
 from orchestrator.core.model.applications import describe_subject
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.cost import ChangeKind
@@ -279,7 +280,10 @@ def _application_tables(plan: Plan, end: CompletedRun | None) -> tuple[ReportTab
     checks = (f"{describe_subject(effect.subject)}: {effect.what}" for effect in effects)
     if to_check := [(printable(text),) for text in checks]:
         tables.append(ReportTable(title="To check after the run", rows=(("effect",), *to_check)))
-    if releases := release_lines(plan, end.health if end else None):
+    kubectl = end.kubectl if end else choose_kubectl(plan.inventory)
+    if releases := release_lines(plan, kubectl, end.health if end else None):
+        if kubectl.has_placeholder:
+            releases += ((PLACEHOLDER_NOTE, ""),)
         tables.append(ReportTable(title="Commands to run afterwards", rows=(("object", "command"), *releases)))
     planned = [(line,) for line in (*effect_lines(plan), *map(describe_parking, planned_pods(plan)))]
     if planned and plan.restores_snapshot:

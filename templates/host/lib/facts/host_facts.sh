@@ -10,6 +10,7 @@ host_facts() {
         sha256sum sleep stat sync systemctl systemd-run tail timeout touch truncate; do
         command -v "$tool" >/dev/null || echo "$tool"
     done
+    begin_fact kubectl && command -v kubectl
     begin_fact systemd
     if [ -d /run/systemd/system ]; then echo yes; fi
     begin_fact kill_user_processes

@@ -25,8 +25,8 @@ try_closing() {
         if patch_webhook "$configuration" "$webhook" "$closing" >/dev/null; then continue; fi
         if is_deleted "$configuration" "$webhook"; then continue; fi
         is_closed=false
-        echo "the webhook $webhook may still let writes pass unchecked; \`resume\` restores it, and so does:"
-        echo "kubectl patch $configuration --patch '$(webhook_patch "$webhook" "$closing")'"
+        echo "the webhook $webhook may still let writes pass unchecked; \`resume\` restores it, and so does this on $(uname -n):"
+        echo "kubectl --kubeconfig $kubeconfig --server $server patch $configuration --patch '$(webhook_patch "$webhook" "$closing")'"
     done <<END
 $webhooks
 END

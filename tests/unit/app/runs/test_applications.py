@@ -14,6 +14,7 @@ from orchestrator.adapters.templates import read_templates
 from orchestrator.app.runs.applications import GRACE_PERIOD_S, LIMIT_S, check_applications
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -226,7 +227,7 @@ def test_untouched_pod_needs_no_wait(world):
     health = world.wait(lambda _: [pod()])
     assert health.back == 1
     assert health.waited_s == 0
-    assert unhealthy_error(health) is None
+    assert unhealthy_error(health, IN_RUNBOOK) is None
 
 
 @pytest.mark.parametrize(
@@ -245,7 +246,7 @@ def test_waits_only_as_long_as_it_can_help(world, pods, reason, waited_s):
     health = world.wait(lambda _: pods)
     assert reason in health.not_back[0].reason
     assert health.waited_s == waited_s
-    assert unhealthy_error(health).exit_code == 20
+    assert unhealthy_error(health, IN_RUNBOOK).exit_code == 20
 
 
 @pytest.mark.parametrize(("lasts_s", "exit_code"), [(1, 1), (14, 2), (4, 0)])
@@ -275,13 +276,13 @@ UNSCHEDULABLE = {"conditions": [{"type": "PodScheduled", "status": "False", "mes
 def test_only_a_workload_that_is_known_to_fail_waits_for_the_operator(world, pods_at, is_waiting):
     plan = plan_with(ready=ready("web"))
 
-    error = waiting_error(plan, world.wait(pods_at, plan))
+    error = waiting_error(plan, world.wait(pods_at, plan), IN_RUNBOOK)
 
     assert (error is not None) is is_waiting
     if error:
         assert error.exit_code == 21
         assert "do not repeat the restore" in error.message
-        assert error.tasks[0].step.arguments == ("describe", "-n", "shop", "pod/web-5d-x")
+        assert error.tasks[0].step.command == "kubectl describe -n shop pod/web-5d-x"
 
 
 @pytest.mark.parametrize("relisted_s", [45, 100, 145])
@@ -294,18 +295,18 @@ def test_a_controller_that_crashes_until_kube_proxy_has_relisted_waits_for_nobod
     health = world.wait(pods_at, plan)
 
     assert not health.not_back
-    assert waiting_error(plan, health) is None
+    assert waiting_error(plan, health, IN_RUNBOOK) is None
 
 
 def test_a_workload_that_was_not_known_to_be_ready_waits_for_nobody(world):
-    assert waiting_error(PLAN, world.wait(lambda _: [NO_IMAGE])) is None
+    assert waiting_error(PLAN, world.wait(lambda _: [NO_IMAGE]), IN_RUNBOOK) is None
 
 
 @pytest.mark.parametrize(("started_s", "is_waiting"), [(-900, True), (5, False)])
 def test_a_blind_node_waits_until_it_was_rebooted(world, started_s, is_waiting):
     health = world.wait(lambda _: [pod(node="foreign", started_s=started_s)], blind_nodes=("foreign",))
 
-    assert (waiting_error(PLAN, health) is not None) is is_waiting
+    assert (waiting_error(PLAN, health, IN_RUNBOOK) is not None) is is_waiting
 
 
 def test_application_may_crash_until_its_database_is_ready(world):
@@ -321,7 +322,7 @@ def test_pod_on_an_unknown_host_counts_only_with_a_new_status(world):
     health = world.wait(lambda _: [pod(node="foreign")])
     assert "foreign could not be queried" in health.unconfirmed[0].reason
     assert health.waited_s == 0
-    assert unhealthy_error(health)
+    assert unhealthy_error(health, IN_RUNBOOK)
     assert world.wait(lambda _: [pod(node="foreign", started_s=1)]).is_healthy
 
 
@@ -365,7 +366,7 @@ def test_malformed_list_is_not_healthy(world, item):
 
 def test_without_credentials_nothing_is_queried_or_confirmed(world):
     server = SERVER.model_copy(update={"unasked": "no kubeconfig"})
-    assert unhealthy_error(world.wait(None, server=server))
+    assert unhealthy_error(world.wait(None, server=server), IN_RUNBOOK)
     assert world.wait(None, plan_with(ready=ready("web")), server).unchecked
     assert not world.paths
 
@@ -379,7 +380,7 @@ def test_interruption_keeps_the_findings(world):
 
     health = world.wait(pods_at, plan_with(ready=ready("web")))
     assert health.not_back
-    assert waiting_error(PLAN, health) is None
+    assert waiting_error(PLAN, health, IN_RUNBOOK) is None
     assert "interrupted" in health.unchecked[0]
 
 
@@ -390,10 +391,10 @@ def test_result_and_report_name_what_needs_attention(world):
     )
     plan = plan_with(effects=(effect,)).model_copy(update={"protection": protection})
     run = CompletedRun(plan, RunResult(), 0, health=world.wait(lambda _: [pod(node="dead")]))
-    lines = dict(replace(run, render=lambda step: " ".join(step.arguments)).lines())
+    lines = dict(replace(run, render=lambda step: step.command, kubectl=IN_RUNBOOK).lines())
     assert lines["result"].endswith("; but 1 workload is not ready")
     assert lines["not ready"].startswith("Deployment shop/web, 0 of 1 ready")
-    assert lines["next"] == "describe -n shop pod/web-5d-x"
+    assert lines["next"] == "kubectl describe -n shop pod/web-5d-x"
     assert "shop/pay" in lines["held back"]
     assert run.document().healthy is False
     assert "pay" in run.document().held_back[0].command

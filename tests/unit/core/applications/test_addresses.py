@@ -6,6 +6,7 @@ from harness.next_steps import render_after
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.writes import new_values
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.report.plan.recreation import recreation_advice
 from orchestrator.core.report.runs.result import CompletedRun
 from tests.support import builders
@@ -47,7 +48,7 @@ def restore(pod, addresses, **changes):
 def test_requests_never_go_to_another_pod(pod, addresses, expected):
     applications, copied = restore(pod, addresses)
     assert copied == expected
-    assert not list(recreation_advice(applications))
+    assert not list(recreation_advice(applications, IN_RUNBOOK))
 
 
 def test_without_parking_the_objects_are_unchanged():
@@ -57,15 +58,15 @@ def test_without_parking_the_objects_are_unchanged():
 def test_address_that_calico_forgets_needs_a_new_pod():
     applications, _ = restore("db-0", (NEW,), changed_resources=["ipamblocks.crd.projectcalico.org"])
     assert "until you recreate db-0" in applications.ready[0].doubt
-    ((_, command),) = recreation_advice(applications)
-    assert command.startswith("for pod in db-0; do until kubectl -n shop get statefulset/db ")
+    ((_, command),) = recreation_advice(applications, IN_RUNBOOK)
+    assert command.startswith("for pod in pod/db-0; do until kubectl -n shop get statefulset/db ")
 
 
 def test_the_result_prints_the_loop_on_one_line_at_every_width(printed):
     applications, _ = restore("db-0", (NEW,), changed_resources=["ipamblocks.crd.projectcalico.org"])
-    ((_, command),) = recreation_advice(applications)
+    ((_, command),) = recreation_advice(applications, IN_RUNBOOK)
     plan = builders.plan().model_copy(update={"applications": applications})
-    run = CompletedRun(plan, good_result(), 60, render=render_after())
+    run = CompletedRun(plan, good_result(), 60, render=render_after(), kubectl=IN_RUNBOOK)
 
     for width in range(40, 200, 9):
         assert command in printed(print_result, run, width=width)
@@ -74,7 +75,7 @@ def test_the_result_prints_the_loop_on_one_line_at_every_width(printed):
 def test_pod_on_a_worker_that_the_run_reboots_needs_no_command():
     calico = ["ipamblocks.crd.projectcalico.org"]
     applications, _ = restore("db-0", (NEW,), changed_resources=calico, rebooted_nodes=["w1"])
-    assert not list(recreation_advice(applications))
+    assert not list(recreation_advice(applications, IN_RUNBOOK))
 
 
 def test_pod_between_two_crashes_gets_its_sandboxs_address():

@@ -11,6 +11,7 @@ from orchestrator.core.applications.scope import CORRECTIONS
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.health.disks import LiveAttachment, read_attachment, still_open
 from orchestrator.core.hosts.disks import parse_disk_uses
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import Applications, EffectKind, MovedDisk
 from orchestrator.core.report.plan.disks import disk_advice
 from tests.unit.core.applications.cloud import LEFT_ALONE, SOURCES, Cloud, attachment_name, live_through, status_name
@@ -149,7 +150,7 @@ def test_a_disk_on_a_silent_host_gets_no_record_that_could_force_its_detach(is_r
 
     assert not copy.names("VolumeAttachment")
     assert list(applications.moved_disks[0].unrecorded) == nodes
-    assert [command.split()[-1] for _, command in disk_advice(applications, None)] == [
+    assert [command.rpartition("/")[2] for _, command in disk_advice(applications, None, IN_RUNBOOK)] == [
         attachment_name("plain", node) for node in nodes
     ]
 
@@ -184,7 +185,7 @@ def test_a_record_that_cannot_be_edited_is_a_stated_risk(encrypted):
     (effect,) = disk_effects(applications)
     assert effect.subject == "claim shop/plain"
     assert "WRITE TO ANOTHER DISK" in effect.what
-    (_, detach), (_, renew) = disk_advice(applications, None)
+    (_, detach), (_, renew) = disk_advice(applications, None, IN_RUNBOOK)
     assert attachment_name("plain", "w2") in detach
     assert attachment_name("plain", "w1") in renew
 
@@ -283,7 +284,7 @@ def test_no_detach_is_advised_unless_an_object_shows_that_the_driver_attaches():
 
     applications, _ = restore(cloud.forecast_input(is_readable=False))
 
-    assert not list(disk_advice(applications, None))
+    assert not list(disk_advice(applications, None, IN_RUNBOOK))
     assert any("whether PV ceph must be detached from w4" in line for line in applications.unknown)
 
 
@@ -309,7 +310,7 @@ def test_a_finalizer_of_0_10_0_does_not_make_a_rollback_advise_a_detach(leftover
     record = read_attachment({"metadata": metadata, "spec": spec, "status": {"attached": True}})
 
     assert still_open([moved], [record], ()) == []
-    assert not list(disk_advice(Applications(moved_disks=(moved,)), None))
+    assert not list(disk_advice(Applications(moved_disks=(moved,)), None, IN_RUNBOOK))
 
 
 def test_a_volume_that_needs_no_attachment_is_not_left_on_a_node():

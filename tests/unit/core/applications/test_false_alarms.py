@@ -6,6 +6,7 @@ from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_work import later_bindings, later_volumes
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
 from orchestrator.core.health.webhooks import read_scopes
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.runs.health import health_lines
 from orchestrator.core.report.runs.waiting import required_health_error, waiting_error
@@ -42,7 +43,7 @@ def test_a_newer_pv_is_reserved_only_if_the_older_one_is_gone(old, is_reserved, 
     spec = copy.get("PersistentVolume", "new").spec
     assert spec.persistentVolumeReclaimPolicy == "Retain"
     assert spec.claimRef.uid == ("" if is_reserved else "2")
-    ((sentence, command),) = release_lines(plan_of(forecast))
+    ((sentence, command),) = release_lines(plan_of(forecast), IN_RUNBOOK)
     assert ("Recreate the PVC" in sentence) is is_reserved
     assert "pv/new" in command
 
@@ -95,9 +96,9 @@ def test_a_dead_webhook_is_listed_but_does_not_count(was_dead):
     failing = FailingWebhook(name="a.io", configuration="a/b", resources=("pods",), reason="gone", was_dead=was_dead)
     health = ApplicationHealth(failing_webhooks=(failing,))
 
-    assert (waiting_error(builders.plan(), health) is None) is was_dead
+    assert (waiting_error(builders.plan(), health, IN_RUNBOOK) is None) is was_dead
     assert health.is_healthy is was_dead
-    assert any("a.io blocks writes to pods" in text for _, text in health_lines(health))
+    assert any("a.io blocks writes to pods" in text for _, text in health_lines(health, IN_RUNBOOK))
 
 
 @pytest.mark.parametrize(
@@ -117,9 +118,9 @@ def test_require_healthy_counts_a_dead_webhook_of_a_built_in_resource(group, res
     (scope,) = read_scopes("validatingwebhookconfigurations", {"metadata": {"name": name}, **body})
     health = ApplicationHealth(failing_webhooks=(scope.failing("gone").model_copy(update={"was_dead": True}),))
 
-    error = required_health_error(builders.plan(), health)
+    error = required_health_error(builders.plan(), health, IN_RUNBOOK)
 
-    assert waiting_error(builders.plan(), health) is None
+    assert waiting_error(builders.plan(), health, IN_RUNBOOK) is None
     assert health.is_healthy is not counts
     assert (error is not None) is counts
     if counts:

@@ -7,6 +7,7 @@ from orchestrator.core.applications.forecast import ApplicationForecast, forecas
 from orchestrator.core.applications.scope import CORRECTIONS, CopyScope
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.hosts.postgres import PostgresServer, ServerRole
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.leaders.protection import (
     LeaderPlanner,
     changed_since_plan,
@@ -241,8 +242,8 @@ def test_restoring_a_fenced_copy_repeats_the_commands(database):
 
     second, _, _ = decide(copy, protects=False)
 
-    assert len(list(leader_commands([first]))) == 1 + len(INSTANCES)
-    assert list(leader_commands([second])) == list(leader_commands([first]))
+    assert len(list(leader_commands([first], IN_RUNBOOK))) == 1 + len(INSTANCES)
+    assert list(leader_commands([second], IN_RUNBOOK)) == list(leader_commands([first], IN_RUNBOOK))
 
 
 def test_a_dead_primary_fails_over_as_usual_unless_the_synchronous_standby_is_unknown():
@@ -416,7 +417,7 @@ def test_a_fence_is_recognized_after_an_older_operator_has_reset_the_target():
     leader, _, _ = decide(copy, protects=False)
 
     assert leader.action == "fenced"
-    assert "pg_controldata" in first_release_step([leader]).command
+    assert "pg_controldata" in first_release_step([leader], IN_RUNBOOK).command
 
 
 def test_storage_only_warns_and_never_hides_a_database():

@@ -1,5 +1,7 @@
 """The bindings that kubeadm's certificates need."""
 
+from copy import replace
+
 import pytest
 
 from orchestrator.core.backups.file_tree import FileTree
@@ -8,6 +10,7 @@ from orchestrator.core.checks.bindings import check_bindings, check_snapshot_bin
 from orchestrator.core.hosts.trust import Certificate, CertificateSubject
 from orchestrator.distros.rebuild.archived_host import ArchivedHost
 from orchestrator.kubernetes.bindings import Grant
+from tests.support import builders
 from tests.unit.distros.kubeadm_host import host, read
 from tests.unit.distros.pods import part
 
@@ -30,20 +33,22 @@ CLIENT = Grant("system:kubelet-api-admin", "User", "kube-apiserver-kubelet-clien
     ],
 )
 def test_missing_binding_blocks(kubeadm, grants, broken):
-    findings = blockers(list(check_bindings("a", issued_subjects(kubeadm), [BUILT_IN, *grants])))
+    findings = blockers(
+        list(check_bindings(builders.inventory(), "master-1", issued_subjects(kubeadm), [BUILT_IN, *grants]))
+    )
     for finding, use in zip(findings, broken, strict=True):
         assert use in finding.what
 
 
 @pytest.mark.parametrize("grants", [[], [CLIENT._replace(role="our-own")]])
 def test_unknown_rights_are_not_checked(grants):
-    (finding,) = check_bindings("a", [CertificateSubject(CLIENT.name)], grants)
+    (finding,) = check_bindings(builders.inventory(), "master-1", [CertificateSubject(CLIENT.name)], grants)
     assert not finding.checked
 
 
 def test_certificate_of_an_old_kubeadm_needs_nothing():
     subject = CertificateSubject.parse(f"subject=CN={CLIENT.name},O=system:masters")
-    assert not list(check_bindings("a", [subject], [BUILT_IN]))
+    assert not list(check_bindings(builders.inventory(), "master-1", [subject], [BUILT_IN]))
 
 
 def test_archived_certificates_are_checked_too():
@@ -51,4 +56,5 @@ def test_archived_certificates_are_checked_too():
     certificates = {path: Certificate(path, "", "", frozenset(), subject) for path, subject in subjects.items()}
     facts = read({"kube-apiserver.yaml": part("kube-apiserver", "--kubelet-client-certificate=/client.crt")})
     facts = ArchivedHost(host(), FileTree(()), certificates.get).amend_facts(facts)
-    assert len(blockers(list(check_snapshot_bindings([facts], [BUILT_IN])))) == 2
+    cluster = replace(builders.inventory(), hosts=(host(),))
+    assert len(blockers(list(check_snapshot_bindings(cluster, [facts], [BUILT_IN])))) == 2

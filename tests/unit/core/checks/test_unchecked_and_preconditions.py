@@ -152,5 +152,5 @@ def test_alarm_with_authentication_blocks():
 
 def test_cluster_api_finding_suggests_pausing():
     (finding,) = findings(cluster(), "cluster-api", managed_by=("fleet/prod",))
-    assert "kubectl patch cluster prod -n fleet --type=merge" in finding.remedy
+    assert "kubectl --context CONTEXT patch cluster/prod -n fleet --type=merge" in finding.remedy
     assert "the restore reverts the pause, so run that again" in finding.remedy

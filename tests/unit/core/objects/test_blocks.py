@@ -26,7 +26,7 @@ def held(*finalizers, **spec):
 
 def commands(deletions):
     return [
-        " ".join(step.arguments) for step in deletions.unblock_steps(UnblockSteps()).before if not isinstance(step, str)
+        " ".join(step.words) for step in deletions.unblock_steps(UnblockSteps()).before if not isinstance(step, str)
     ]
 
 

@@ -4,9 +4,11 @@ import pytest
 
 from harness.next_steps import render_after
 from orchestrator.core.hosts.api_calls import ApiResponse
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.objects.displaced_pvcs import plan_displaced_pvc, pvc_steps
 from orchestrator.core.objects.pvc_users import PvcUsers
 from orchestrator.core.objects.recovery import PVCS, RecoveryAction, RecoveryItem
+from orchestrator.core.objects.unblock import KubectlCall
 from orchestrator.kubernetes.registry import ObjectKey
 
 CLAIM = ObjectKey(PVCS, "shop", "data")
@@ -41,6 +43,10 @@ def test_recovery_with_empty_volumes_can_be_repeated():
     assert item.action is RecoveryAction.DIFFERS
 
 
+def line_of(step):
+    return step.line(IN_RUNBOOK) if isinstance(step, KubectlCall) else render_after("recover")(step)
+
+
 def test_what_scaling_cannot_stop_is_reported():
     def owned(name, kind, owner, spec):
         references = [{"kind": kind, "name": owner, "controller": True}]
@@ -51,7 +57,7 @@ def test_what_scaling_cannot_stop_is_reported():
     unrelated = owned("db", "Shop", "main", {"replicas": 1, "template": {"spec": {}}})
     pods = [owned("web-5d-x", "ReplicaSet", "web-5d", mounts), owned("report-x", "Job", "report", mounts)]
     steps = pvc_steps([RecoveryItem(CLAIM, RecoveryAction.CONFLICT)], PvcUsers([unrelated], [deployment], pods), {})
-    assert tuple(map(render_after("recover"), steps.commands)) == (
+    assert tuple(map(line_of, steps.commands)) == (
         "kubectl scale -n shop deployment/web --replicas=0",
         "kubectl delete -n shop pvc/data",
         "orchestrator recover pvc/data -n shop",

@@ -3,7 +3,6 @@
 import json
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.inventory.ssh_command import SshRoute
 from orchestrator.core.objects.recovery import RecoveryAction
 from orchestrator.core.objects.revert import (
     EditedObject,
@@ -15,7 +14,7 @@ from orchestrator.core.objects.revert import (
 )
 from orchestrator.core.objects.sanitize import LAST_APPLIED_ANNOTATION
 from orchestrator.core.objects.shapes import Shape
-from orchestrator.core.report.objects.undo import KubectlCommand, field_lines, reverted_fields
+from orchestrator.core.report.objects.undo import field_lines, reverted_fields
 from orchestrator.kubernetes.registry import ObjectKey
 
 SHAPE = Shape(schema={"properties": {"data": {"additionalProperties": {}}}}, is_built_in=True)
@@ -72,8 +71,3 @@ def test_reference_to_an_owner_that_is_gone_is_not_restored():
 def test_secrets_values_are_not_shown():
     item = plan(applied(a="password2"), (applied(a="password1"), applied(a="password2")), resource="secrets")
     assert "password" not in str((item, *field_lines(item), reverted_fields(item)))
-
-
-def test_kubectl_runs_on_the_master_without_a_local_kubeconfig():
-    kubectl = KubectlCommand(("--kubeconfig", "/admin.conf"), SshRoute("m1", "ops", None, None, None, (), None))
-    assert kubectl.line("delete", "ns/a") == "ssh -t ops@m1 'sudo kubectl --kubeconfig /admin.conf delete ns/a'"

@@ -100,7 +100,7 @@ def test_the_plan_lists_the_labels_that_are_lost():
 )
 def test_an_unfit_machine_blocks(machines, lacks, expected):
     lost = lost_cluster({"old-1": tuple(file for file in archive()["old-1"] if file.path != lacks)})
-    (finding,) = check_successors(lost, choose_successors(lost, machines, INVENTORY), machines, ["worker"])
+    (finding,) = check_successors(lost, choose_successors(lost, machines, INVENTORY), machines, ["worker"], INVENTORY)
     assert finding.severity == "block"
     assert expected in finding.what
 
@@ -150,7 +150,7 @@ def test_a_virtual_address_is_no_masters_own(numbers, has_kube_vip):
     move = choose_successors(lost, OTHERS, INVENTORY)
     assert move.endpoint == "https://10.0.0.100:6443"
     assert move.heirs["10.0.0.1"] == "10.1.0.1"
-    assert not list(check_successors(lost, move, OTHERS, ()))
+    assert not list(check_successors(lost, move, OTHERS, (), INVENTORY))
     texts = texts_of(adapt_files(archived, move)[0]["a"])
     assert "--advertise-address=10.0.0.100" in texts["/etc/kubernetes/manifests/kube-apiserver.yaml"]
     assert "--listen-peer-urls=https://10.1.0.1:2380" in texts["/etc/kubernetes/manifests/etcd.yaml"]

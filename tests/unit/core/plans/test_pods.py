@@ -8,6 +8,7 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Paths, PodPolicy, Restart, Volumes, VolumesHook
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
 from orchestrator.core.model.plan import Phase, Plan
 from orchestrator.core.model.step_name import PhaseName, StepName
@@ -174,8 +175,8 @@ def test_the_plan_warns_of_unscheduled_pods() -> None:
 def test_the_result_advises_recreating_only_the_pods_that_were_bound() -> None:
     deleted = ParkedPod(name="shop/db-1", uid="other", node="")
     plan = builders.plan().model_copy(update={"parking": Parking(pods=(PARKED, deleted))})
-    assert released_lines(plan, (), is_verbose=False)[0][1].startswith("shop/db-0: recreate this pod")
-    assert released_lines(plan, [StillParked(PARKED, "it waits")], is_verbose=True) == ()
+    assert released_lines(plan, (), IN_RUNBOOK, is_verbose=False)[0][1].startswith("shop/db-0: recreate this pod")
+    assert released_lines(plan, [StillParked(PARKED, "it waits")], IN_RUNBOOK, is_verbose=True) == ()
 
 
 def test_rollback_stops_a_restored_pod_whose_logs_were_left_before_the_restore() -> None:

@@ -1,5 +1,6 @@
 """Sample evidence of what a restored cluster contains."""
 
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.verification.evidence import Evidence, KeyStatistics, MemberEvidence
 from tests.support import builders
@@ -55,6 +56,6 @@ def evidence(**changed: object) -> Evidence:
         snapshot_keys=SNAPSHOT.live_keys,
         members=tuple(member(number) for number in range(3)),
         resources=key_statistics.resource_counts(COUNTS),
-        stale=key_statistics.stale_objects(builders.masters()["master-1"]),
+        stale=key_statistics.stale_objects(builders.masters()["master-1"], IN_RUNBOOK),
     )
     return default.model_copy(update=changed)

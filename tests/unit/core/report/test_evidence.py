@@ -3,6 +3,7 @@
 import json
 
 from orchestrator.adapters.screen.result_tables import print_evidence
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.cost import ResourceCount
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.model.restored_state import restored_state
@@ -53,14 +54,14 @@ def test_node_of_a_connected_host_is_not_stale() -> None:
     key_statistics = KeyStatistics("/registry/", REVISION)
     for key in ("minions/w1", "minions/w2", "leases/kube-node-lease/w1"):
         key_statistics.add(f"/registry/{key}".encode(), 5)
-    (stale,) = key_statistics.stale_objects(builders.masters()["master-1"], {"w1"})
+    (stale,) = key_statistics.stale_objects(builders.masters()["master-1"], IN_RUNBOOK, {"w1"})
     assert stale.name == "w2"
 
 
 def test_no_node_is_stale_without_node_leases() -> None:
     key_statistics = KeyStatistics("/registry/", REVISION)
     key_statistics.add(b"/registry/minions/w1", 5)
-    assert key_statistics.stale_objects(builders.masters()["master-1"]) == ()
+    assert key_statistics.stale_objects(builders.masters()["master-1"], IN_RUNBOOK) == ()
 
 
 def test_previous_count_is_unknown_without_comparison() -> None:
@@ -81,7 +82,7 @@ def test_evidence_json() -> None:
         "evidence"
     ]
     assert document["members"][0]["hash_kv"] == str(SNAPSHOT.hash_kv)
-    assert document["stale"][0] == {"kind": "node", "name": "w2", "host": "", "command": "kubectl delete node w2"}
+    assert document["stale"][0] == {"kind": "node", "name": "w2", "host": "", "command": "kubectl delete node/w2"}
     assert {row["resource"]: row["now"] for row in document["resources"]}["pods"] == 2
 
 

@@ -9,6 +9,7 @@ from orchestrator.adapters.screen.plan_tables import print_plan
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import (
     Protection,
     ProtectiveWrite,
@@ -118,7 +119,7 @@ def test_unconfirmed_workloads_are_counted():
         kind="Deployment", namespace="shop", name="web", expected=1, ready=1, reason="old Secret"
     )
 
-    lines = health_lines(ApplicationHealth(unconfirmed=(workload,) * 300))
+    lines = health_lines(ApplicationHealth(unconfirmed=(workload,) * 300), IN_RUNBOOK)
 
     assert lines[3:] == (("unconfirmed", "also Deployment shop/web and 297 more; the report says why"),)
 

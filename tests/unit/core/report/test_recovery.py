@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.layout import print_pairs
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.objects.recovery import (
     RecoveryAction,
     RecoveryItem,
@@ -17,7 +18,7 @@ from orchestrator.core.report.objects.recovery import (
     recovery_lines,
     recovery_result_lines,
 )
-from orchestrator.core.report.objects.undo import KubectlCommand, UndoReport
+from orchestrator.core.report.objects.undo import UndoReport
 from orchestrator.kubernetes.registry import ObjectKey
 from tests.support.screens import Printed, assert_golden
 from tests.unit.core.changes.recorded_cluster import Cluster
@@ -110,7 +111,7 @@ def test_undo_names_the_rest_of_its_command_once_and_last() -> None:
     cluster.pause(20)
     applied = cluster.put("configmaps/pay/conf", data={"mode": "test"})
     cluster.delete("configmaps/pay/pruned")
-    report = UndoReport(cluster.undo_last(), {}, KubectlCommand(()))
+    report = UndoReport(cluster.undo_last(), {}, IN_RUNBOOK)
     plan = RecoveryPlan((), {}, unselected_resources=("gears.example.org",))
     result = RecoveryResult("a.db", "prod-1", plan, undo=report, render=render_after("recover"))
     assert "not reverted" not in dict(replace(result, is_preview=True).lines())

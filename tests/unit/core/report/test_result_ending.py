@@ -10,6 +10,7 @@ from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.session.session import Session
 from orchestrator.cli.exit import show
 from orchestrator.core.health.result import ApplicationHealth, MissingWorkload
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import (
     Applications,
     Effect,
@@ -44,7 +45,7 @@ def test_only_details_need_verbose(run, verbose, capsys):
     text = capsys.readouterr().out
     assert {detail in text for detail in DETAILS} == {bool(verbose)}
     assert text.count("NOSPACE") == 1
-    assert "kubectl delete node w2" in text
+    assert "kubectl delete node/w2" in text
 
 
 def test_report_has_the_details(run):
@@ -55,7 +56,7 @@ def test_report_has_the_details(run):
 
 def test_a_run_that_waits_for_the_operator_is_complete_and_its_report_says_what_to_do(run):
     health = ApplicationHealth(blind_nodes=("w1",))
-    run = replace(run, health=health, error=waiting_error(run.plan, health))
+    run = replace(run, health=health, kubectl=IN_RUNBOOK, error=waiting_error(run.plan, health, IN_RUNBOOK))
     report = make_report(run.plan, (), run.plan.made_at_utc, 0, end=run)
     assert report.is_complete
     assert report.awaits_operator
@@ -68,7 +69,7 @@ def screen_after_suspensions(run, capsys, causes):
         for number, cause in enumerate(causes)
     ]
     health = ApplicationHealth(later_protections=tuple(writes))
-    run = replace(run, health=health, error=waiting_error(run.plan, health))
+    run = replace(run, health=health, kubectl=IN_RUNBOOK, error=waiting_error(run.plan, health, IN_RUNBOOK))
     with pytest.raises(SystemExit, match="21"):
         show(run, Session(Path("prod-1.yml")), False, print_result)
     return "".join(capsys.readouterr())
@@ -79,7 +80,7 @@ def test_the_screen_ends_with_both_commands_of_a_job_and_then_resume(run, capsys
     screen = screen_after_suspensions(run, capsys, [cause])
 
     expected = [
-        """kubectl -n shop patch job/pay0 -p '{"spec":{"suspend":false}}'""",
+        "kubectl -n shop patch job/pay0 -p 'spec: {suspend: false}'",
         "kubectl -n shop delete job/pay0",
     ]
     if "it has completed" in screen:
@@ -100,8 +101,11 @@ def test_the_manual_shows_the_whole_screen_after_a_crash(capsys, monkeypatch):
     health = ApplicationHealth(back=4, not_back=(wiki,), waited_s=7)
     plan = ordinary_plan(0, has_quorum=True)
     report = f"/home/ops/.local/state/orchestrator/prod-1/{plan.run}/report.html"
-    error = waiting_error(plan, health)
-    run = CompletedRun(plan, good_result(), 71.0, served=ready_api(), health=health, report=report, error=error)
+    kubectl = builders.kubectl()
+    error = waiting_error(plan, health, kubectl)
+    run = CompletedRun(
+        plan, good_result(), 71.0, served=ready_api(), health=health, report=report, error=error, kubectl=kubectl
+    )
 
     with pytest.raises(SystemExit, match="21"):
         show(run, Session(Path("prod-1.yml")), False, print_result)
@@ -119,7 +123,7 @@ def test_every_job_that_waits_is_named(run, capsys):
 
 def test_failed_result_leaves_the_next_command_to_its_error(run):
     assert "next" in dict(run.lines())
-    assert "next" not in dict(replace(run, error=unhealthy_error(None)).lines())
+    assert "next" not in dict(replace(run, error=unhealthy_error(None, IN_RUNBOOK)).lines())
 
 
 @pytest.mark.parametrize("state", ["ready", "not_back", "unconfirmed"])

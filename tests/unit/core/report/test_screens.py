@@ -51,7 +51,10 @@ def show_status(console: Console) -> None:
 
 
 def show_result(console: Console) -> None:
-    print_result(console, CompletedRun(builders.plan(), sample_run.good_result(), 251.0, render=render_after()))
+    result = sample_run.good_result()
+    print_result(
+        console, CompletedRun(builders.plan(), result, 251.0, kubectl=builders.kubectl(), render=render_after())
+    )
 
 
 def show_live(console: Console) -> None:

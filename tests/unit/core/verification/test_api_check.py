@@ -9,6 +9,7 @@ import pytest
 from harness.next_steps import render_after
 from orchestrator.adapters.screen.result_tables import print_result
 from orchestrator.app.runs.served import api_error
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import Applications, Effect, EffectKind
 from orchestrator.core.model.cost import Cost, ResourceCount
 from orchestrator.core.model.placement import Placement
@@ -95,7 +96,7 @@ def test_node_of_a_host_that_was_reached_is_never_to_be_deleted() -> None:
 def test_healthy_cluster_passes() -> None:
     result = check_api({})
     assert result.failures == ()
-    assert api_error(result) is None
+    assert api_error(result, IN_RUNBOOK) is None
     assert (result.counted, result.uncounted) == (3, ("odd",))
 
 
@@ -128,7 +129,7 @@ def test_single_failure_is_reported_with_remedy(
     assert message.startswith(fault)
     (failure,) = result.failures
     assert failure.remedy
-    error = api_error(result)
+    error = api_error(result, IN_RUNBOOK)
     assert error is not None
     assert error.exit_code == 20
     assert error.message == f"etcd's data is verified, but the Kubernetes API check failed: {message}"
@@ -255,7 +256,14 @@ def test_empty_output_gives_empty_responses() -> None:
 def result_text(printed: Printed, result: ApiCheckResult) -> str:
     return printed(
         print_result,
-        CompletedRun(plan(), RunResult(verified_hash=VERIFIED_HASH), 20.0, render=render_after(), served=result),
+        CompletedRun(
+            plan(),
+            RunResult(verified_hash=VERIFIED_HASH),
+            20.0,
+            render=render_after(),
+            served=result,
+            kubectl=IN_RUNBOOK,
+        ),
         width=200,
     )
 
