@@ -6,11 +6,13 @@ from copy import replace
 
 import pytest
 
+from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.model.applications import Applications, Effect, EffectKind, EffectReason
 from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.report.plan.effects import application_lines
 from orchestrator.core.report.plan.summary import summary_lines
 from tests.support import builders
+from tests.unit.core.applications.objects import forecast_input, pod, running, workload
 from tests.unit.core.report.busy_cluster import ordinary_plan
 
 PASSING = (
@@ -74,6 +76,20 @@ def test_ten_older_images_and_repeated_runs_have_their_own_sentences(reason, cou
     if count > 10:
         assert re.fullmatch(f"and {count - 10:,} more .*; -v lists them", lines[10])
     assert len(lines) == min(count, 11)
+
+
+def test_an_older_database_is_not_hidden_behind_other_stateful_sets():
+    disk = {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}
+    snapshot, live, pods = [], [], []
+    for name in ("alertmanager", "grafana", "loki", "postgres"):
+        snapshot.append(workload("StatefulSet", name, image=f"{name}:16"))
+        snapshot.append(pod(f"{name}-0", f"StatefulSet {name}", f"{name}:16", **disk))
+        live.append(workload("StatefulSet", name, image=f"{name}:17"))
+        pods.append(running(f"{name}-0", uid=f"new-{name}", image=f"{name}:17"))
+
+    lines = summary(forecast_applications(forecast_input(snapshot, live, pods)).applications.effects)
+
+    assert lines[3].startswith("StatefulSet shop/postgres: will revert from image postgres:17 to postgres:16, but its")
 
 
 def test_an_older_plan_is_not_folded():
