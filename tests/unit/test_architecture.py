@@ -46,6 +46,36 @@ def test_no_top_level_package_imports_one_above_it(package, above):
     assert [path for path in sources if forbidden.search(path.read_text())] == []
 
 
+def printed_texts(module):
+    """Yield each string and the literal parts of each f-string, except docstrings."""
+    docstrings = {id(node.value) for node in nodes_of(module) if isinstance(node, ast.Expr)}
+    for node in nodes_of(module):
+        if isinstance(node, ast.Constant) and isinstance(node.value, str) and id(node) not in docstrings:
+            yield node.value
+
+
+def test_only_one_module_builds_a_kubectl_command():
+    """A bare kubectl would use the laptop's current context."""
+    mention = r"kubectl (cannot|is not|does not|instead|to \w+)|`kubectl logs`"
+    command = re.compile(r"(?<![\w-])kubectl(?= |\Z)")
+    allowed = {
+        "core/inventory/kubectl.py",
+        "adapters/objects/kubectl.py",  # runs it
+        "core/report/runbook/page.py",  # its commands are typed on the hosts
+        *("app/join/webhook_reach.py", "core/hosts/parse_host.py", "distros/join/kubeadm_facts.py"),  # a fact's name
+        *("core/changes/actions.py", "core/diagnosis/evidence/changes.py"),  # a field manager's name
+        *("core/report/changes/periodic.py", "kubernetes/moved_pods.py"),
+    }
+    found = {
+        module
+        for module in modules_with("kubectl")
+        for text in printed_texts(module)
+        if command.search(re.sub(mention, "", text))
+    }
+    assert found == allowed
+    assert modules_with("IN_RUNBOOK") == ["core/inventory/kubectl.py", "core/report/runbook/page.py"]
+
+
 def test_no_test_file_imports_another():
     forbidden = re.compile(r"^ *(lazy )?(from|import) tests\S*(\.| import )test_", re.MULTILINE)
     sources = (PACKAGE.parent / "tests").rglob("*.py")

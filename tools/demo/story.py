@@ -223,6 +223,7 @@ class DemoScenario:
         arguments = ["-i", display_path(self.cluster.inventory), "--snapshot", display_path(self.snapshot)]
         arguments += ["--at", "end", "--override", "quorum-healthy", "--confirm", NAME]
         await self.orchestrator("restore", *arguments, "--quiet")  # the first restore has shown the steps
+        await self.orchestrator("check", "-i", display_path(self.cluster.inventory))
         await self.type_command("kubectl", "get", "nodes,pods", "--all-namespaces")
         await self.verify(before_disaster, "as before the disaster")
         self.print_line(f"The {WRITES_AFTER_BACKUP} later ones and the {WRITES_AFTER_BACKUP} changes are back.")

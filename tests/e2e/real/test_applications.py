@@ -5,13 +5,12 @@ They apply saved plans, which revert even the pods that have only restarted.
 """
 
 import json
-import os
 import time
 from dataclasses import replace
 
 import pytest
 
-from harness.commands import LabError, each, run
+from harness.commands import LabError, each
 from harness.laptop import Laptop
 from harness.real.applications import MASTER, WORKER, Applications
 from harness.real.applications.delicate import MEMBERS, MOVED_DISK, DelicateApplications
@@ -24,6 +23,7 @@ from harness.real.witnesses import watch_mounts
 from orchestrator.core.model.applications import describe_subject
 from tests.e2e.real.evaluators import BACK_WITHIN_S, Evaluators, Timeline
 from tests.e2e.real.new_worker import assert_node_is_kept, new_worker
+from tests.e2e.real.other_cluster import paste
 from tests.e2e.real.verdict import Verdict
 
 PREVENTED = {
@@ -188,8 +188,7 @@ def release_queue_by_hand(scene, apps, laptop):
 
 
 def type_command(real, line):
-    variables = {"PATH": f"{real.folder}/bin:{os.environ['PATH']}", "KUBECONFIG": str(real.folder / "admin.conf")}
-    run(["sh", "-c", line], environment=variables, within_s=BACK_WITHIN_S)
+    paste(real, line, BACK_WITHIN_S)
 
 
 def evaluate_protection(verdict, scene, apps, since_s):
@@ -220,7 +219,7 @@ def assert_printed_commands_work(apps, screen):
         real.kubectl(*create_pod)
     for line in screen.splitlines():
         command = line.strip()
-        if command.startswith("kubectl "):
+        if command.startswith("ssh "):
             type_command(real, command)
     real.wait(lambda: real.kubectl(*create_pod), "pod that passes the webhook")
     real.wait(lambda: "/archive-disk" not in real.objects("pv"), "deletion of the released volume")

@@ -7,6 +7,7 @@ import pytest
 
 from orchestrator.app.runs.reports import can_operator_open_files, write_command_files
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import MovedDisk
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.runs.result import RunResult
@@ -15,7 +16,9 @@ from tests.support import builders
 
 def completed_run(directory, nodes=("node-1", "node-2")):
     disk = MovedDisk(driver="csi", handle="vol-1", volume="pv", claim="shop/db", unrecorded=dict.fromkeys(nodes, "i-1"))
-    run = CompletedRun(builders.plan(), RunResult(), 0, health=ApplicationHealth(disks=(disk,)), render=str)
+    run = CompletedRun(
+        builders.plan(), RunResult(), 0, health=ApplicationHealth(disks=(disk,)), kubectl=IN_RUNBOOK, render=str
+    )
     return replace(run, command_files=write_command_files(directory, run.long_commands()))
 
 
@@ -40,7 +43,6 @@ def test_printed_line_does_what_the_command_in_the_json_does(tmp_path):
         assert printed.startswith("sh ")
         assert entry.command.startswith("echo ")
         assert output(printed) == output(entry.command)
-    assert any("runs kubectl in its current context" in text for _, text in run.lines())
     assert [path.stat().st_mode & 0o777 for path in directory.iterdir()] == [0o600, 0o600]
 
 

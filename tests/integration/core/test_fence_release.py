@@ -10,8 +10,8 @@ from orchestrator.core.model.leaders import Leader
 
 KUBECTL = """kubectl() {
     case $* in
-    *"exec -c postgres db-2"*) return "$EXEC_CODE" ;;
-    *"get pod db-2"*) printf %s "$RUNNING"; return "$GET_CODE" ;;
+    *"exec -c postgres pod/db-2"*) return "$EXEC_CODE" ;;
+    *" get "*pod/db-2) printf %s "$RUNNING"; return "$GET_CODE" ;;
     *annotate*) echo released ;;
     esac
 }"""
@@ -34,7 +34,7 @@ def test_the_fence_stays_if_an_instance_may_not_have_restarted(exec_code, runnin
     output = subprocess.check_output(["/bin/sh", "-c", f"{KUBECTL}; {command}; echo $?"], env=environment, text=True)
 
     assert ("released" in output) == is_released
-    assert output.endswith("0\n" if is_released else "kubectl -n shop delete pod db-2 --force\n1\n")
+    assert output.endswith("0\n" if is_released else "kubectl -n shop delete --force pod/db-2\n1\n")
 
 
 @pytest.mark.parametrize(("program", "name"), [("postgres", "postmaster.pid"), ("manager", "postmaster.pid.stale")])

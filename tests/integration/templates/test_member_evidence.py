@@ -123,7 +123,7 @@ def test_objects_without_renewal_are_stale(host: FakeHost, member: Member, snaps
         ("node", "without-lease"),
         ("API server", "10.0.0.9"),
     ]
-    assert stale[0].command == "kubectl delete node dead"
+    assert stale[0].command == "kubectl delete node/dead"
     assert stale[2].command.endswith(" del /registry/masterleases/10.0.0.9")
     assert {row.resource: row.now for row in key_statistics.resource_counts(())} == {
         "nodes": 3,

@@ -25,7 +25,9 @@ def test_a_webhook_that_cannot_be_put_back_fails_the_step(host):
     host.program("date", f"echo >>{host.root}/ticks; echo $(($(wc -l <{host.root}/ticks) * 100))")
     result = host.act("api/register.sh", **VALUES)
     assert result.returncode == 1
-    command = """kubectl patch configurations/policy --patch '{"webhooks":[{"name":"a.example.com","closed":1}]}'"""
+    patch = '{"webhooks":[{"name":"a.example.com","closed":1}]}'
+    cluster = f"--kubeconfig {VALUES['kubeconfig']} --server {VALUES['server']}"
+    command = f"kubectl {cluster} patch configurations/policy --patch '{patch}'"
     assert result.stdout.splitlines()[-1] == command
 
 

@@ -8,6 +8,8 @@ import shlex
 from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import dataclass, replace
 
+import yaml
+
 from harness.next_steps import all_commands, assert_next_steps, choices_of, context_of
 from orchestrator.app.session.session import refuse_wrong_name
 from orchestrator.cli.choices import render
@@ -50,8 +52,9 @@ class Operator:
         await asyncio.sleep(10)
         self.pasted.append(line)
         program, *words = shlex.split(line)
-        if program == "kubectl":
+        if program == "ssh":
             return self._kubectl(words)
+        assert program != "kubectl", "the laptop's current context is another cluster"
         assert program == "orchestrator", line
         record_command(words)
         screen = await self._orchestrator(shlex.join(words))
@@ -110,12 +113,17 @@ class Operator:
             return error
 
     def _kubectl(self, words):
-        """Understand only the two commands for a Job."""
-        _, namespace, verb, job, *patch = words
+        """Understand only the two commands for a Job. ``words`` are those of ssh."""
+        assert words[1].endswith(f"@{self.site.world.inventory.masters[0].address}")
+        command = shlex.split(" ".join(words[2:]))
+        if command[0] == "sudo":
+            command = shlex.split(command[-1])
+        assert command[:3] == ["kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf"]
+        _, namespace, verb, job, *patch = command[3:]
         name = f"{namespace}/{job.removeprefix('job/')}"
         value = None
         if verb == "patch":
             content = self.site.store.live.read("Job", name)
-            content["spec"] |= json.loads(patch[-1])["spec"]
+            content["spec"] |= yaml.safe_load(patch[-1])["spec"]
             value = json.dumps(content).encode()
         self.site.store.write({key_of("Job", name): value})

@@ -348,6 +348,7 @@ def _distro(world, changed_facts, etcd_settings, kubelets):
                 machine = replace(views["master-1"].machine, hostname=host.name)
                 return replace(reported, machine=machine, kubelet=kubelets.get(host.name, reported.kubelet))
             view = with_login(builders.self_contained(views[host.name]))
+            view = replace(view, machine=replace(view.machine, kubectl="/usr/bin/kubectl"))
             master = world.hosts[host.name]
             live = None
             if master.etcd:

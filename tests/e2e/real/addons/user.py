@@ -1,15 +1,15 @@
 """A user who knows nothing about the cluster, and does what the output says."""
 
 import json
-import os
 import re
 import shlex
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 
-from harness.commands import each, run
+from harness.commands import each
 from harness.laptop import Laptop
 from harness.real.cluster import RealCluster
+from tests.e2e.real.other_cluster import paste
 
 
 @dataclass
@@ -35,9 +35,7 @@ class User:
         return self.laptop.json(*self.next_arguments(ended))
 
     def shell(self, command):
-        folder = self.real.folder
-        environment = {"PATH": f"{folder / 'bin'}:{os.environ['PATH']}", "KUBECONFIG": str(folder / "admin.conf")}
-        return run(["sh", "-c", command], environment=environment, within_s=660)
+        return paste(self.real, command, within_s=660)
 
     def release(self, result, databases):
         """Run the result's commands, and return the names of the databases that were fenced."""

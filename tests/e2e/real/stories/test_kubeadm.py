@@ -7,6 +7,7 @@ from harness.real.applications import Applications
 from harness.real.observers import informers, outlived, probe, unsettled
 from tests.e2e.real.edits import assert_has_edits, edit_node, edit_settings
 from tests.e2e.real.orders import back_up
+from tests.e2e.real.other_cluster import paste
 from tests.e2e.real.reinstall import assert_all_masters_vote, reinstall, trust_host_key
 from tests.e2e.real.writer import writer
 
@@ -40,6 +41,8 @@ def test_no_acknowledged_write_is_lost_when_all_databases_are_destroyed(scene, l
     assert outlived(real) == []
     for host in real.hosts.servers:
         assert {f"default/{name}" for name in acknowledged} <= real.objects("configmaps", host.name).keys(), host.name
+    listing = paste(real, restored.out.rpartition("next: ")[2].strip())
+    assert all(f"node/{host.name} " in listing for host in real.hosts.nodes), listing
     scene.assert_as_before()
     # The replayed data knows the pods from after the backup, so none of them had to stop.
     apps.wait_working("db")
