@@ -114,8 +114,9 @@ class Operator:
 
     def _kubectl(self, words):
         """Understand only the two commands for a Job. ``words`` are those of ssh."""
-        assert words[1].endswith(f"@{self.site.world.inventory.masters[0].address}")
-        command = shlex.split(" ".join(words[2:]))
+        _terminal, destination, *remote_words = words
+        assert destination.rpartition("@")[2] == self.site.world.inventory.masters[0].address
+        command = shlex.split(" ".join(remote_words))
         if command[0] == "sudo":
             command = shlex.split(command[-1])
         assert command[:3] == ["kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf"]
