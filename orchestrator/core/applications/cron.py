@@ -19,6 +19,7 @@ _NAMED = {
 }
 _UNITS_S = {"h": 3600, "m": 60, "s": 1, "ms": 0.001}
 _ODD_OFFSETS_H = (-9.5, -3.5, -2.5, 3.5, 4.5, 5.5, 5.75, 6.5, 8.75, 9.5, 10.5, 12.75, 13.75)
+_UNREADABLE = (CronSimError, ZoneInfoNotFoundError, ValueError, OverflowError, OSError)
 _OFFSETS_S = tuple(sorted((int(3600 * hours) for hours in (*range(-12, 15), *_ODD_OFFSETS_H)), key=abs))
 """The offsets of the world's time zones, beginning with UTC."""
 
@@ -30,8 +31,24 @@ class Timetable(NamedTuple):
     zone: str
     offset_s: int = 0
 
+    @property
+    def is_readable(self) -> bool:
+        try:
+            _slot(self.schedule, self.zone, 0, 0, reverse=True)
+        except _UNREADABLE:
+            return False
+        return True
+
     def latest(self, after_s: int, until_s: float) -> int | None:
         slot_s = latest_slot(self.schedule, self.zone, after_s + self.offset_s, until_s + self.offset_s)
+        return None if slot_s is None else slot_s - self.offset_s
+
+    def following(self, last_run_s: int, now_s: float) -> int | None:
+        """Return the next time at which the schedule is due, or None if it never is, or cannot be read."""
+        try:
+            slot_s = _slot(self.schedule, self.zone, last_run_s + self.offset_s, int(now_s) + self.offset_s)
+        except _UNREADABLE:
+            return None
         return None if slot_s is None else slot_s - self.offset_s
 
     def has_more_slots(self, count: int, after_s: int, until_s: float) -> bool:
@@ -65,32 +82,38 @@ def latest_slot(schedule: str, zone: str, after_s: int, until_s: float) -> int |
     of the period.
     """
     try:
-        slot_s = _latest_slot(schedule.strip(), zone, after_s, int(until_s))
-    except (CronSimError, ZoneInfoNotFoundError, ValueError, OverflowError, OSError) as error:
-        is_never_due = str(error) == "Bad day-of-month"  # February 31 is the usual way to say "only on request"
-        slot_s = after_s if is_never_due else int(until_s)
-    return slot_s if slot_s > after_s else None
+        slot_s = _slot(schedule, zone, after_s, int(until_s), reverse=True)
+    except _UNREADABLE:
+        slot_s = int(until_s)
+    return slot_s if slot_s is not None and slot_s > after_s else None
 
 
-def _latest_slot(schedule: str, zone: str, after_s: int, until_s: int) -> int:
+def _slot(schedule: str, zone: str, last_run_s: int, at_s: int, *, reverse: bool = False) -> int | None:
+    """Return the first slot after a time. In ``reverse``, return the last one up to that time."""
+    schedule = schedule.strip()
     if match := re.fullmatch(r"(?:CRON_)?TZ=(\S+)\s+(.*)", schedule):
         zone, schedule = match.groups()
     if schedule.startswith("@every"):
         parts = re.findall(r"([0-9.]+)(h|ms|m|s)", schedule)
         interval_s = max(1, int(sum(float(number) * _UNITS_S[unit] for number, unit in parts)))
-        return until_s - (until_s - after_s) % interval_s
-    slot_s = _latest_match(schedule, zone, until_s)
-    return after_s if slot_s is None else slot_s
+        latest_s = at_s - (at_s - last_run_s) % interval_s
+        return latest_s if reverse else latest_s + interval_s
+    return _nearest_match(schedule, zone, at_s + 1 if reverse else at_s, reverse=reverse)
 
 
 @lru_cache(maxsize=4096)  # many CronJobs have the same schedule
-def _latest_match(schedule: str, zone: str, until_s: int) -> int | None:
+def _nearest_match(schedule: str, zone: str, start_s: int, *, reverse: bool) -> int | None:
     minute, hour, day, month, weekday = _NAMED.get(schedule, schedule).replace("?", "*").split()
     # Unlike Debian's cron, Kubernetes takes `*/2` as a restriction of the days. And with a field for the seconds,
     # cronsim makes no exception for a change of the clocks, like Kubernetes.
     day = re.sub(r"\*/(?!1\b)", "1-31/", day)
     weekday = re.sub(r"\*/(?!1\b)", "0-6/", weekday)
     weekday = re.sub(r"(^|,)(\w+)/", r"\1\2-6/", weekday)  # its week has no second Sunday
-    end = datetime.fromtimestamp(until_s + 1, ZoneInfo(zone) if zone else UTC)
-    slot = next(CronSim(f"0 {minute} {hour} {day} {month} {weekday}", end, reverse=True), None)
+    start = datetime.fromtimestamp(start_s, ZoneInfo(zone) if zone else UTC)
+    try:
+        slot = next(CronSim(f"0 {minute} {hour} {day} {month} {weekday}", start, reverse=reverse), None)
+    except CronSimError as error:
+        if str(error) == "Bad day-of-month":  # February 31 is the usual way to say "only on request"
+            return None
+        raise
     return int(slot.timestamp()) if slot else None

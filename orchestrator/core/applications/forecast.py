@@ -1,5 +1,6 @@
 """Compare a snapshot with the live cluster, and predict what a restore does to the applications."""
 
+import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import replace
 from dataclasses import dataclass, field
@@ -114,7 +115,7 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
         work = work_at_stake(snapshot, None)
         harms += cron_job_harms(alone, work)
         harms += job_harms(alone, PodGroups(alone), work)
-    effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in harms])
+    effects, writes = _prevent(alone, [_with_valid_writes(alone, harm) for harm in sorted(harms, key=_rank)])
     restored = _record(alone, writes, work)
     known = None if snapshot.is_all_unreadable("Pod") else known_by_node
     applications = Applications(
@@ -128,6 +129,7 @@ def no_forecast(forecast_input: ForecastInput, reason: str) -> ApplicationForeca
         applications,
         known,
         tuple(writes),
+        tuple(describe_gaps(alone, harms)),
         errors=tuple(failures.errors.values()),
         is_live_outdated=forecast_input.evidence.may_be_outdated,
     )
@@ -180,7 +182,7 @@ def forecast_applications(forecast_input: ForecastInput) -> ApplicationForecast:
     disks.examine(groups, failures)
     writes = list(dict.fromkeys((*writes, *disks.writes)))
     deferred = [write for write in writes if _is_deferred(forecast_input, write)]
-    effects = sorted((*effects, *disks.effects), key=_rank)
+    effects = sorted((*effects, *disks.effects), key=lambda effect: _RANKS[effect.kind])
     workloads = {f"{kind} {name}" for kind in SERVING_KINDS for name in forecast_input.snapshot.names(kind)}
     silent_nodes = tuple(sorted(forecast_input.silent_nodes))
     ready = ready_workloads(forecast_input.snapshot, failures)
@@ -235,8 +237,10 @@ def _record(
     return None
 
 
-def _rank(effect: Harm | Effect) -> tuple[int, str, str]:
-    return _RANKS[effect.kind], effect.subject, effect.what
+def _rank(harm: Harm) -> tuple[int, float, str, str]:
+    """Of the runs, those with the longest wait for their next one come first."""
+    wait_s = math.inf if harm.wait_s is None else harm.wait_s
+    return _RANKS[harm.kind], -wait_s, harm.subject, harm.what
 
 
 def _correct_addresses(
@@ -283,7 +287,7 @@ def _with_valid_writes(forecast_input: ForecastInput, harm: Harm) -> Harm:
 
 
 def _is_allowed(forecast_input: ForecastInput, harm: Harm) -> bool:
-    if harm.kind is EffectKind.RUNS_AGAIN or any(write.kind is WriteKind.SKIP_RUNS for write in harm.writes):
+    if harm.kind is EffectKind.RUNS_AGAIN:
         return forecast_input.scope.protections
     return forecast_input.scope.corrections
 

@@ -36,6 +36,7 @@ class ForecastInput:
         placement: What ``snapshot`` already has from the live objects: see `placement`.
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
+        lacks_majority: Whether etcd is down, and too few masters have data to show its last write.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
         has_old_job_controllers: Whether a Kubernetes before 1.22 serves the restored data.
         inherited: The parking of the open run that this restore takes over.
@@ -62,6 +63,7 @@ class ForecastInput:
     placement: Placement | None = None
     stops_for_volumes: bool = False
     stopped_s: float | None = None
+    lacks_majority: bool = False
     changed_resources: Collection[str] = ()
     has_old_job_controllers: bool = False
     inherited: Parking = field(default_factory=Parking)
@@ -145,7 +147,7 @@ class ForecastInput:
 class Harm:
     """An effect of the restore, and the writes that prevent it, if any can. If it ``remains``, they only reduce it.
 
-    The ``fallback`` reduces it if the writes cannot be made.
+    The ``fallback`` reduces it if the writes cannot be made. ``wait_s`` is the time until a CronJob's next run.
     """
 
     reason: EffectReason
@@ -155,6 +157,7 @@ class Harm:
     remains: bool = False
     fallback: tuple[ProtectiveWrite, ...] = ()
     pods: tuple[str, ...] = ()
+    wait_s: int | None = None
 
     @property
     def kind(self) -> EffectKind:

@@ -1,18 +1,18 @@
-"""The edits that are needed, but cannot be made: a key is missing, or a live object is damaged."""
+"""The edits that are needed, but cannot be made: for lack of a key, for damage, or because they would not last."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.volumes import VOLUME
 from orchestrator.core.applications.writes import lacks_key, written_kind
-from orchestrator.core.model.applications import describe_subject
+from orchestrator.core.model.applications import EffectReason, describe_subject
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outline_store import OutlineStore
 
 _LABELS = {"Job": "Job", VOLUME: "PV"}
 
 
-def describe_gaps(forecast_input: ForecastInput, harms: Iterable[Harm]) -> Iterator[str]:
+def describe_gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Iterator[str]:
     """Yield the objects of `cannot protect ...`."""
     snapshot = forecast_input.snapshot
     live = forecast_input.live
@@ -20,6 +20,8 @@ def describe_gaps(forecast_input: ForecastInput, harms: Iterable[Harm]) -> Itera
     subjects += _locked_changes(forecast_input)
     if subjects:
         yield f"objects that are encrypted at rest, for lack of a key: {join_names(list(dict.fromkeys(subjects)))}"
+    if jobs := [harm.subject for harm in harms if harm.reason is EffectReason.SUSPENSION_OVERRULED]:
+        yield f"Jobs of Kueue or a JobSet, which no suspension holds back: {join_names(jobs)}"
     if live is None:
         return
     for kind in (VOLUME, "Node"):  # the forecast has dropped those without an outline

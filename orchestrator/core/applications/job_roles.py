@@ -1,13 +1,14 @@
 """What the roles of Jobs and CronJobs let them write.
 
-A role counts only for the resources that it names. One for all resources, such as `cluster-admin`, says nothing about
-the Job.
+A role counts for the resources that it names. One for all resources, such as `cluster-admin`, says nothing about the
+Job. It counts only for renewed Secrets, because nothing else would tell the operator of an expired token.
 
 Source: kubernetes/kubernetes pkg/registry/rbac/validation/rule.go.
 """
 
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cache, partial
 from itertools import product
 from typing import NamedTuple
 
@@ -17,11 +18,17 @@ from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, has_finished
 from orchestrator.kubernetes.registry import api_resource, stored_resource
 
-_WRITING_VERBS = frozenset(("create", "update", "patch", "delete", "deletecollection"))
+UPDATING = frozenset(("update", "patch"))
+STORING = UPDATING | {"create"}
+DELETING = frozenset(("delete", "deletecollection"))
+_WRITING_VERBS = STORING | DELETING
 _SELF_CHANGING = frozenset(
     ("events", "leases", "endpoints", "endpointslices", "pods", "jobs", "replicasets", "controllerrevisions")
 )
 """These differ from every snapshot, whatever a Job does. The last two follow their workloads."""
+_NARROW = frozenset(("secrets", "serviceaccounts", "serviceaccounts/token", "events", "leases"))
+_REVIEWS = ("tokenreviews", "accessreviews", "rulesreviews", "subjectreviews")
+"""The endings of the resources that are created only to ask a question. Nothing is stored."""
 
 
 class _Subject(NamedTuple):
@@ -38,6 +45,8 @@ def job_roles(snapshot: OutlineStore) -> JobRoles:
     bound = _grants_by_subject(snapshot)
     rules: dict[str, tuple[WriteRule, ...]] = {}
     grants = {}
+    narrow = []
+    is_narrow = cache(partial(_is_narrow, snapshot))
     for workload, (name, template) in sorted(templates.items()):
         own = dict.fromkeys(grant for subject in _subjects_of(name, template) for grant in bound.get(subject, ()))
         for grant in own:
@@ -45,16 +54,27 @@ def job_roles(snapshot: OutlineStore) -> JobRoles:
                 rules[grant.role] = tuple(_write_rules(snapshot, grant.role))
         if writing := tuple(grant for grant in own if rules[grant.role]):
             grants[workload] = writing
-    return JobRoles(rules={role: found for role, found in rules.items() if found}, grants=grants)
+            if workload == f"CronJob {name}" and all(is_narrow(grant.role) for grant in own):
+                narrow.append(name)
+    rules = {role: found for role, found in rules.items() if found}
+    return JobRoles(rules=rules, grants=grants, narrow=tuple(narrow))
 
 
 def secret_writers(roles: JobRoles) -> SecretWriters:
     names_by_kind = defaultdict(list)
-    for workload, grants in roles.grants.items():
-        if any(names_resource(rule, "secrets") for grant in grants for rule in roles.rules[grant.role]):
+    for workload in roles.grants:
+        if any(secret_rules(roles, workload)):
             kind, name = workload.split(" ", 1)
             names_by_kind[kind].append(name)
     return SecretWriters(cron_jobs=tuple(names_by_kind["CronJob"]), jobs=tuple(names_by_kind["Job"]))
+
+
+def secret_rules(roles: JobRoles, subject: str) -> Iterator[tuple[RoleGrant, WriteRule]]:
+    """Yield the rules that name Secrets, and allow more than to delete them."""
+    for grant in roles.grants.get(subject, ()):
+        for rule in roles.rules[grant.role]:
+            if names_resource(rule, "secrets") and not rule.is_implied and STORING.intersection(rule.verbs):
+                yield grant, rule
 
 
 def names_resource(rule: WriteRule, resource: str) -> bool:
@@ -108,13 +128,32 @@ def _grants_by_subject(snapshot: OutlineStore) -> dict[_Subject, list[RoleGrant]
     return grants
 
 
+def _role_kind(name: str) -> str:
+    return "Role" if "/" in name else "ClusterRole"
+
+
+def _writing_verbs(rule: Outline) -> tuple[str, ...]:
+    return tuple(sorted(_WRITING_VERBS if "*" in rule.verbs else _WRITING_VERBS.intersection(rule.verbs)))
+
+
+def _is_narrow(snapshot: OutlineStore, name: str) -> bool:
+    role = snapshot.get(_role_kind(name), name)
+    if role is None:  # a missing role allows nothing, but an unreadable one may allow anything
+        return name not in snapshot.names(_role_kind(name))
+    written = [*rule.resources for rule in role.rules if _writing_verbs(rule)]
+    return all(resource in _NARROW or resource.endswith(_REVIEWS) for resource in written)
+
+
 def _write_rules(snapshot: OutlineStore, name: str) -> Iterator[WriteRule]:
-    role = snapshot.get("Role" if "/" in name else "ClusterRole", name)
+    role = snapshot.get(_role_kind(name), name)
     for rule in role.rules if role else ():
-        verbs = _WRITING_VERBS if "*" in rule.verbs else _WRITING_VERBS.intersection(rule.verbs)
+        verbs = _writing_verbs(rule)
+        names = tuple(rule.resourceNames)
         # Of all subresources, only `scale` changes what someone has declared.
         plurals = {resource.removesuffix("/scale") for resource in rule.resources} - {"*", *_SELF_CHANGING}
         plurals = {plural for plural in plurals if "/" not in plural}
         resources = sorted(f"{group}/{plural}" for group, plural in product(rule.apiGroups, plurals))
         if verbs and resources:
-            yield WriteRule(resources=tuple(resources), verbs=tuple(sorted(verbs)), names=tuple(rule.resourceNames))
+            yield WriteRule(resources=tuple(resources), verbs=verbs, names=names)
+        if verbs and "*" in rule.resources and {"", "*"}.intersection(rule.apiGroups):
+            yield WriteRule(resources=("/secrets",), verbs=verbs, names=names, is_implied=True)

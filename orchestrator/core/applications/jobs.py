@@ -8,7 +8,7 @@ A Job that is unfinished in the snapshot gets these edits:
     since then, it                     edit
     has completed                      its status is copied
     ... and the volumes are reverted   suspended, because its work may be reverted too
-    ... and its Secret is reverted     suspended, for the same reason; a CronJob's run is repeated instead
+    ... and its Secret is reverted     suspended, for the same reason, unless it is a CronJob's run
     ... and its other work is          its status is copied, and the result names that work; it loses its TTL
     has failed without any pod         its deadline starts anew
     has failed                         suspended, because the disaster may be the cause
@@ -17,7 +17,8 @@ A Job that is unfinished in the snapshot gets these edits:
     was deleted                        suspended; deleted if it is a CronJob's run, unless a restore may have done that
     may have finished                  suspended
 
-`reverted_work` finds what a Job could have written. Before Kubernetes 1.22, no Job can be suspended, so it runs again.
+A CronJob's run gets no edit if the table in `cron_jobs` repeats it. Before Kubernetes 1.22, no Job can be suspended,
+and Kueue or JobSet would resume one of theirs. Such a Job runs again.
 
 Source: kubernetes/kubernetes pkg/controller/job/job_controller.go and indexed_job_utils.go.
 """
@@ -28,14 +29,20 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from copy import replace
 
-from orchestrator.core.applications.cron_jobs import describe_renewal, last_run_s, unrenewed_harms
+from orchestrator.core.applications.cron_jobs import (
+    RunDecision,
+    RunEvidence,
+    decide,
+    describe_renewal,
+    has_ttl,
+    last_run_s,
+    suspending_controller,
+)
 from orchestrator.core.applications.forecast_input import ForecastInput, Harm
-from orchestrator.core.applications.job_traces import JobTraces, has_ttl
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
 from orchestrator.core.applications.reverted_work import WorkAtStake
-from orchestrator.core.applications.run_outcomes import is_withdrawn, missing_run_outcome, never_had_pod
 from orchestrator.core.model.applications import EffectReason, ProtectiveWrite, SuspensionCause, WriteKind
-from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun
+from orchestrator.core.model.job_work import RevertedWork, RunOutcome, UnrepeatedRun, Withdrawal
 from orchestrator.core.model.settings import PlannedSettings
 from orchestrator.core.text import pluralize
 from orchestrator.etcd.versions import minor_version
@@ -51,7 +58,6 @@ from orchestrator.kubernetes.outlines import (
 _INDEXED_POD = re.compile(r".*-([0-9]+)-[a-z0-9]{5}")
 _INTERVAL = re.compile(r"([0-9]+)(?:-([0-9]+))?")
 _REPEATS = "will repeat the work that it has done since the snapshot"
-_OUTCOMES = {SuspensionCause.FAILED: RunOutcome.FAILED, SuspensionCause.SECRETS_REVERTED: RunOutcome.SUCCEEDED}
 
 
 def has_old_job_controllers(settings: PlannedSettings) -> bool:
@@ -61,11 +67,11 @@ def has_old_job_controllers(settings: PlannedSettings) -> bool:
 
 
 def job_harms(forecast_input: ForecastInput, groups: PodGroups, work: WorkAtStake) -> Iterator[Harm]:
-    traces = JobTraces(forecast_input)
+    runs = RunEvidence(forecast_input, work)
     for name, job in forecast_input.snapshot.items("Job"):
         with forecast_input.failures.examining(f"Job {name}"):
             if not (has_finished(job) or is_terminating(job)):
-                yield from _UnfinishedJob(forecast_input, groups, traces, work, name, job).harms()
+                yield from _UnfinishedJob(runs, groups, name, job).harms()
     may_be_running = {name for kind, name in groups.by_workload if kind == "Job"}
     if forecast_input.live:
         may_be_running.update(forecast_input.live.names("Job"))
@@ -106,16 +112,9 @@ def cron_job_of(name: str, job: Outline) -> str | None:
 class _UnfinishedJob:
     """A Job that has not finished in the snapshot."""
 
-    def __init__(
-        self,
-        forecast_input: ForecastInput,
-        groups: PodGroups,
-        traces: JobTraces,
-        work: WorkAtStake,
-        name: str,
-        job: Outline,
-    ) -> None:
-        self.traces = traces
+    def __init__(self, runs: RunEvidence, groups: PodGroups, name: str, job: Outline) -> None:
+        forecast_input = runs.forecast_input
+        self.runs = runs
         self.cron_job = cron_job_of(name, job)
         self.forecast_input = forecast_input
         self.evidence = forecast_input.evidence
@@ -127,32 +126,30 @@ class _UnfinishedJob:
         self.gone = set(self.group.gone)
         self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
-        self.is_withdrawn = self._is_withdrawn()
-        self.work_at_stake = work
-        self.work = self._reverted_objects(work)
+        self.controller = suspending_controller(forecast_input.snapshot, name)
+        self.withdrawal = self._withdrawal()
+        self.work = self._reverted_objects()
 
-    def _reverted_objects(self, work: WorkAtStake) -> RevertedWork:
-        if self.is_withdrawn:
-            return RevertedWork()
+    def _reverted_objects(self) -> RevertedWork:
         if self.cron_job is None:
-            return work.of("Job", self.name)
-        # Lagging objects may lack the end of a run, and what it has written.
+            return RevertedWork() if self.withdrawal else self.runs.work.of("Job", self.name)
+        # Lagging objects may lack the end of a run, and what it has written. A deleted namespace shows neither.
         has_ended = self.is_gone or (self.live_object is not None and has_finished(self.live_object))
-        return work.of("CronJob", self.cron_job, is_recorded=has_ended or self.evidence.has_last_writes)
+        is_recorded = (has_ended or self.evidence.has_last_writes) and not self.runs.lost_namespace(self.name)
+        return self.runs.work.of("CronJob", self.cron_job, is_recorded=is_recorded)
 
-    def _is_withdrawn(self) -> bool:
-        """Return whether someone has suspended or deleted the Job, or its CronJob."""
-        if self.cron_job and is_withdrawn(self.forecast_input, self.cron_job):
-            return True
+    def _withdrawal(self) -> Withdrawal | None:
+        if self.cron_job and (withdrawal := self.runs.cron_job_withdrawal(self.cron_job)):
+            return withdrawal
         if not self.is_gone:
-            return self._was_suspended() and self._live_suspension() is SuspensionCause.SUSPENDED
+            is_suspended = self._was_suspended() and self._live_suspension() is SuspensionCause.SUSPENDED
+            return Withdrawal.JOB_SUSPENDED if is_suspended else None
         if self.cron_job is None:  # unless a TTL or an earlier restore has deleted it
-            return self.evidence.continues_snapshot and not has_ttl(self.job)
+            is_deleted = self.evidence.continues_snapshot and not has_ttl(self.job)
+            return Withdrawal.JOB_DELETED if is_deleted and not self.runs.lost_namespace(self.name) else None
         if self._has_later_run():  # it has left the CronJob's history
-            return False
-        created_s = self.job.metadata.creationTimestamp.seconds
-        outcome = missing_run_outcome(self.forecast_input, self.traces, self.cron_job, created_s)
-        return outcome is RunOutcome.WITHDRAWN
+            return None
+        return self.runs.job_withdrawal(self.cron_job, self.name)
 
     def _has_later_run(self) -> bool:
         stored = self.forecast_input.snapshot.get("CronJob", self.cron_job or "")
@@ -160,12 +157,11 @@ class _UnfinishedJob:
         return stored is not None and live is not None and last_run_s(live) > last_run_s(stored)
 
     def harms(self) -> Iterator[Harm]:
-        if self.job.spec.suspend:
+        if self.job.spec.suspend and not self.controller:
             yield from self._suspended_harms()
             return
         if harm := self._repetition():
             yield harm
-            yield from self._unrenewed_harms(harm)
         if self.live_object and has_finished(self.live_object):
             return
         if self._was_suspended():
@@ -173,11 +169,6 @@ class _UnfinishedJob:
         if any(map(self._is_signalled, self.pods)):
             what = "will be interrupted by the restore, and may then be marked Complete without having finished"
             yield Harm(EffectReason.FALSE_SUCCESS, f"Job {self.name}", what)
-
-    def _unrenewed_harms(self, repetition: Harm) -> Iterator[Harm]:
-        is_held_back = self.is_withdrawn and bool(repetition.writes) and self.forecast_input.scope.protections
-        if is_held_back and self.cron_job and not is_withdrawn(self.forecast_input, self.cron_job):
-            yield from unrenewed_harms(self.cron_job, self.work_at_stake.of("CronJob", self.cron_job))
 
     def _suspended_harms(self) -> Iterator[Harm]:
         live_object = self.live_object
@@ -209,7 +200,7 @@ class _UnfinishedJob:
         return None
 
     def _failed_harm(self) -> Harm:
-        if not self.pods and not self.is_withdrawn and never_had_pod(self.forecast_input, self.traces, self.name):
+        if not self.pods and not self.withdrawal and self.runs.never_had_pod(self.name):
             write = ProtectiveWrite(kind=WriteKind.RESTART_DEADLINE, name=self.name)
             what = "never had a pod, and will fail again at once, because its `activeDeadlineSeconds` has passed"
             return Harm(EffectReason.DEADLINE_PASSED, f"Job {self.name}", what, (write,))
@@ -220,8 +211,8 @@ class _UnfinishedJob:
         if cause := self._undoing_cause():
             return self._hold(what, cause)
         run = None
-        if self.work.others and not self._has_later_run():  # the CronJob's own edit names those objects
-            run = replace(self._unrepeated(RunOutcome.SUCCEEDED), loses_ttl=self._would_expire())
+        if self.work.names and not self._has_later_run():  # the CronJob's own edit names those objects
+            run = replace(self._unrepeated(), loses_ttl=self._would_expire())
         # The plan stores the status, because a finished Job may be deleted before `apply` could read it again.
         status = json.dumps(as_document(live_object.status), sort_keys=True)
         write = ProtectiveWrite(kind=WriteKind.FINISH_JOB, name=self.name, argument=status, run=run)
@@ -231,15 +222,39 @@ class _UnfinishedJob:
         """Return whether a TTL would delete the finished Job, and leave nothing from which to start it again."""
         return has_ttl(self.job) and not self._is_cron_job_restored()
 
-    def _unrepeated(self, outcome: RunOutcome) -> UnrepeatedRun:
-        cron_job = self.cron_job if self._is_cron_job_restored() else None
-        return UnrepeatedRun(outcome=outcome, cron_job=cron_job, reverted=(*self.work.secrets, *self.work.others))
+    def _outcome(self) -> RunOutcome:
+        conditions = true_conditions(self.live_object) if self.live_object else set()
+        if "Complete" in conditions:
+            return RunOutcome.SUCCEEDED
+        if "Failed" in conditions:
+            return RunOutcome.FAILED
+        if self.is_gone and self.cron_job and not self._has_later_run():
+            created_s = self.job.metadata.creationTimestamp.seconds
+            return self.runs.outcome(self.cron_job, self.name, created_s)
+        return RunOutcome.UNKNOWN
+
+    def _unrepeated(self) -> UnrepeatedRun:
+        return UnrepeatedRun(
+            outcome=self._outcome(),
+            cron_job=self.cron_job if self._is_cron_job_restored() else None,
+            reverted=self.work.names,
+            omitted=self.work.omitted,
+            withdrawal=self.withdrawal,
+            lost_namespace=self.runs.lost_namespace(self.name),
+            wait_s=self._wait_s(),
+        )
+
+    def _wait_s(self) -> int | None:
+        if self.cron_job is None:
+            return None
+        live = self.forecast_input.live_object("CronJob", self.cron_job)
+        return self.runs.wait_s(self.cron_job, last_run_s(live) if live else 0)
 
     def _undoing_cause(self) -> SuspensionCause | None:
         """Return why the restore may undo what the Job has done, so that it must not stay Complete."""
         if self.forecast_input.restores_volumes:
             return SuspensionCause.VOLUMES_REVERTED
-        if self.work.secrets and self.cron_job is None:
+        if self.work.secrets and not (self.cron_job or self.controller):
             return SuspensionCause.SECRETS_REVERTED
         return None
 
@@ -255,6 +270,8 @@ class _UnfinishedJob:
 
     def _was_suspended(self) -> bool:
         """Return whether someone has suspended the Job. A rollback takes back a suspension from its restore."""
+        if self.controller:
+            return False
         return bool(self.live_object and self.live_object.spec.suspend) and self._has_had_time_to_run()
 
     def _live_suspension(self) -> SuspensionCause:
@@ -270,10 +287,10 @@ class _UnfinishedJob:
         is current        anything                                  no
         may lag           a newer pod that runs                     no
         may lag           an end that the object does not record    yes
+        may lag           none of its newer pods                    yes
         may lag           anything else                             no; kubelet reports the snapshot's pods
         is missing        that a pod of the snapshot has ended      yes
         is missing        a pod of the snapshot that runs or waits  no
-        is missing        that no pod has ever started              no
         is missing        anything else                             yes
         """
         if not self._has_had_time_to_run() or (self.live_object and self.evidence.has_last_writes):
@@ -285,10 +302,10 @@ class _UnfinishedJob:
         if self.live_object:
             if self.group.newer:
                 return False
-            return has_lost_pod or self._has_unrecorded_end(self.live_object)
+            return has_lost_pod or self._has_unrecorded_end(self.live_object) or self._has_unseen_pod()
         if has_lost_pod:
             return True
-        return not (self.group.kept or waiting or self.traces.has_not_started(self.name, self.job, self.cron_job))
+        return not (self.group.kept or waiting)
 
     def _is_waiting(self, name: str) -> bool:
         """Return whether a pod of the snapshot has still not started, as with a wrong image or a missing Secret."""
@@ -304,12 +321,19 @@ class _UnfinishedJob:
     def _has_unrecorded_end(self, live_object: Outline) -> bool:
         """Return whether a pod has ended in the outage, and kubelet cannot report that to the restored data."""
         ended = []
-        for node, pod in self.traces.ended_pods(self.name):
+        for node, pod in self.runs.traces.ended_pods(self.name):
             is_restored = pod.uid in self.groups.known_by_node.get(node, ())
             if not is_restored and self.groups.workload_of_host_pod(pod) == Workload("Job", self.name):
                 ended.append(pod)
         recorded_failures: int = live_object.status.failed - self.job.status.failed
         return len(ended) > max(recorded_failures, 0)
+
+    def _has_unseen_pod(self) -> bool:
+        """Return whether the Job has got its first pod since the snapshot."""
+        assert self.forecast_input.live is not None
+        stored = self.forecast_input.snapshot.get("Job", self.name, "JobPods")
+        live = self.forecast_input.live.get("Job", self.name, "JobPods")
+        return bool(stored and live and live.status.active and not (stored.status.active or self.pods))
 
     def _can_keep_indexes(self, live_object: Outline) -> bool:
         return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions
@@ -328,23 +352,24 @@ class _UnfinishedJob:
         if not self._is_cron_job_restored() or is_after_restore or self._may_be_working():
             return self._hold(what, SuspensionCause.DELETED)
         # A run that went with its CronJob is left to the operator. But without a suspension, it would strike again.
-        can_suspend = not self.forecast_input.has_old_job_controllers
+        can_suspend = not (self.forecast_input.has_old_job_controllers or self.controller)
         if can_suspend and self.forecast_input.is_deleted("CronJob", self.cron_job or ""):
             return self._hold(what, SuspensionCause.DELETED)
-        run = None
-        if self.work.others and not self._has_later_run():
-            run = self._unrepeated(RunOutcome.UNKNOWN)
+        run = None if self._has_later_run() else self._unrepeated()
         write = ProtectiveWrite(kind=WriteKind.REMOVE_JOB, name=self.name, run=run)
         return self._harm(what, [write, *self._removals(self.pods)])
 
     def _hold(self, what: str, cause: SuspensionCause, *, remains: bool = False) -> Harm:
         if self._may_be_working() or self._renews_secret():
             return self._harm(what)
+        if self.controller:
+            what = f"{what}; {self.controller} would resume it if it were suspended"
+            return Harm(EffectReason.SUSPENSION_OVERRULED, f"Job {self.name}", what, wait_s=self._wait_s())
         if self.forecast_input.has_old_job_controllers:
             return self._harm(f"{what}; before Kubernetes 1.22, a Job cannot be suspended")
         # A CronJob's next run does the work, and whoever has suspended the live Job wants it so.
         awaits_operator = self.cron_job is None and cause is not SuspensionCause.SUSPENDED
-        run = self._unrepeated(RunOutcome.WITHDRAWN if self.is_withdrawn else _OUTCOMES.get(cause, RunOutcome.UNKNOWN))
+        run = self._unrepeated()
         suspension = ProtectiveWrite(
             kind=WriteKind.SUSPEND_JOB, name=self.name, cause=cause, awaits_operator=awaits_operator, run=run
         )
@@ -355,8 +380,10 @@ class _UnfinishedJob:
         return self._harm(what, writes, remains=remains)
 
     def _renews_secret(self) -> bool:
-        is_suspended = self.job.spec.suspend or self._was_suspended()
-        return self.cron_job is not None and bool(self.work.secrets) and not is_suspended
+        if (self.job.spec.suspend and not self.controller) or self._was_suspended():
+            return False
+        is_narrow = self.cron_job in self.runs.narrow
+        return decide(self.withdrawal, self._outcome(), self.work, is_narrow=is_narrow) is RunDecision.REPEAT
 
     def _is_cron_job_restored(self) -> bool:
         return self.cron_job is not None and self.forecast_input.snapshot.get("CronJob", self.cron_job) is not None
@@ -392,9 +419,11 @@ class _UnfinishedJob:
         return is_stopped and self._may_run(name)
 
     def _harm(self, what: str, writes: Sequence[ProtectiveWrite] = (), *, remains: bool = False) -> Harm:
+        subject = f"Job {self.name}"
         if self._renews_secret():
-            return Harm(EffectReason.SECRET_RENEWED, f"Job {self.name}", f"{what}, {describe_renewal(self.work)}")
-        return Harm(EffectReason.RUN_REPEATS, f"Job {self.name}", what, tuple(writes), remains)
+            what = f"{what}, {describe_renewal(self.work)}"
+            return Harm(EffectReason.SECRET_RENEWED, subject, what, wait_s=self._wait_s())
+        return Harm(EffectReason.RUN_REPEATS, subject, what, tuple(writes), remains, wait_s=self._wait_s())
 
 
 def _pods_of_indexes(names: Iterable[str], indexes: str) -> Iterator[str]:

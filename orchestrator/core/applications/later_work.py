@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator, Mapping
 from copy import replace
 from typing import NamedTuple
 
-from orchestrator.core.applications.cron_jobs import cron_job_harms, last_run_s
+from orchestrator.core.applications.cron_jobs import cron_job_harms, last_run_s, run_names
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.gaps import describe_damaged, lacking_keys
@@ -96,6 +96,10 @@ def changed_work(
             changes["Job", name] = recorded.value("Job", name)
     for run in _released_runs(planned, recorded):
         changes["Job", run.job] = recorded.value("Job", run.job)
+    unread = set(present_jobs).difference(planned.jobs, planned.suspended_jobs)
+    for name, cron_job in recorded.items("CronJob"):
+        for job in unread.intersection(run_names(name, last_run_s(cron_job))):
+            changes.setdefault(("Job", job), b"")  # it has not changed, and must not count as deleted
     return changes
 
 
@@ -182,8 +186,9 @@ def _reopened_runs(
 ) -> Iterator[ProtectiveWrite]:
     """Take back the plan's edit for a run that was going on. It may have ended since, and even renewed a Secret."""
     for write in plan.protective_writes:
-        was_running = write.kind is WriteKind.SKIP_RUNS and write.run and write.run.outcome is RunOutcome.INTERRUPTED
-        if was_running and ("CronJob", write.name) in changed:
+        if write.kind is not WriteKind.SKIP_RUNS or write.run is None or write.run.withdrawal:
+            continue
+        if write.run.outcome is RunOutcome.INTERRUPTED and ("CronJob", write.name) in changed:
             earlier_utc = format_utc(to_unix_time(write.argument) - 1)
             reopening = ProtectiveWrite(kind=WriteKind.RECORD_RUN, name=write.name, argument=earlier_utc)
             if can_write([reopening], restored, None):

@@ -6,28 +6,35 @@ records who has written an object, so this is only evidence. Only names leave th
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from copy import replace
 from dataclasses import dataclass
 from functools import cache, partial
+from itertools import product
 from typing import NamedTuple, override
 
 from orchestrator.core.applications.configuration import DataSource, has_same_data
-from orchestrator.core.applications.job_roles import job_roles, names_resource, secret_writers, writable_resources
+from orchestrator.core.applications.job_roles import (
+    DELETING,
+    STORING,
+    UPDATING,
+    job_roles,
+    names_resource,
+    secret_rules,
+    secret_writers,
+    writable_resources,
+)
 from orchestrator.core.model.applications import RestoredObjects, SecretWriters
-from orchestrator.core.model.job_work import JobRoles, RevertedWork, RoleGrant
+from orchestrator.core.model.job_work import ANY_SECRET, JobRoles, RevertedWork, RoleGrant, WriteRule
+from orchestrator.core.text import MAX_LISTED
 from orchestrator.kubernetes.declared import declared_state
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.outline_store import OutlineStore, kind_of
-from orchestrator.kubernetes.outlines import KINDS, read_outline
+from orchestrator.kubernetes.outlines import KINDS, is_terminating, read_outline
 from orchestrator.kubernetes.registry import ObjectKey
 
 HELM_RECORD = "sh.helm.release."
-_MAX_NAMES = 3
-_UPDATING = frozenset(("update", "patch"))
-_STORING = _UPDATING | {"create"}
-_DELETING = frozenset(("delete", "deletecollection"))
 _KEPT_IF_NEWER = ("nodes", "persistentvolumes")
 _WORKLOADS = ("deployments", "statefulsets")
-_ANY_SECRET = RevertedWork(secrets=("Secrets",))
 
 
 class _Change(NamedTuple):
@@ -39,7 +46,7 @@ class _Change(NamedTuple):
     @property
     def is_renewal(self) -> bool:
         """Whether it may be a new token or password. A deleted Secret is the work of a clean-up."""
-        is_stored_secret = self.key.resource == "secrets" and self.verbs != _DELETING
+        is_stored_secret = self.key.resource == "secrets" and self.verbs != DELETING
         return is_stored_secret and not self.key.name.startswith(HELM_RECORD)
 
     @override
@@ -57,10 +64,22 @@ class WorkAtStake:
 
     def of(self, kind: str, name: str, *, is_recorded: bool = True) -> RevertedWork:
         """Unless the run ``is_recorded`` in the live objects, they may lack its writes too. Then the role decides."""
-        if self.reverted is not None and is_recorded:
-            return self.reverted.get(f"{kind} {name}", RevertedWork())
+        subject = f"{kind} {name}"
+        compared = (self.reverted or {}).get(subject, RevertedWork())
+        if compared.secrets or (self.reverted is not None and is_recorded):
+            return compared
         writers = self.secret_writers.cron_jobs if kind == "CronJob" else self.secret_writers.jobs
-        return _ANY_SECRET if name in writers else RevertedWork()
+        if name not in writers:
+            return compared
+        return replace(compared, secrets=_secrets_by_role(self.roles, subject))
+
+
+def _secrets_by_role(roles: JobRoles, subject: str) -> tuple[str, ...]:
+    names: set[str] = set()
+    for grant, rule in secret_rules(roles, subject):
+        prefix = f"{grant.namespace}/" if grant.namespace else ""
+        names.update(f"Secret {prefix}{name}" for name in rule.names)
+    return tuple(sorted(names)) or ANY_SECRET.secrets
 
 
 NO_WORK = WorkAtStake(JobRoles(), SecretWriters())
@@ -70,10 +89,24 @@ def work_at_stake(snapshot: OutlineStore, live: OutlineStore | None) -> WorkAtSt
     roles = job_roles(snapshot)
     if live is None:
         return WorkAtStake(roles, secret_writers(roles))
+    deleted = {name for name in snapshot.names("Namespace") if is_namespace_deleted(snapshot, live, name)}
     changes: list[_Change] = []
     for resource in sorted(writable_resources(roles, snapshot)):
-        changes += _changes(snapshot, live, resource, writable_namespaces(roles, resource))
+        changes += _changes(snapshot, live, resource, writable_namespaces(roles, resource), deleted)
     return WorkAtStake(roles, secret_writers(roles), _by_subject(roles, changes))
+
+
+def is_namespace_deleted(snapshot: OutlineStore, live: OutlineStore | None, name: str) -> bool:
+    """Return whether a namespace has lost its contents. It may still be terminating, or have been recreated."""
+    if live is None or live.has_same_value(snapshot, "Namespace", name):
+        return False
+    if name not in live.names("Namespace"):
+        return True
+    stored = snapshot.get("Namespace", name)
+    current = live.get("Namespace", name)
+    if stored is None or current is None:
+        return False
+    return is_terminating(current) or current.metadata.uid != stored.metadata.uid
 
 
 def later_work_at_stake(planned: RestoredObjects, written: Collection[ObjectKey] | None) -> WorkAtStake:
@@ -81,12 +114,12 @@ def later_work_at_stake(planned: RestoredObjects, written: Collection[ObjectKey]
     if written is None or planned.reverted_work is None:
         return WorkAtStake(planned.job_roles, planned.secret_writers)
     reverted = dict(planned.reverted_work)
-    changes = [_Change(key, _STORING) for key in written if key.resource not in _KEPT_IF_NEWER]
+    changes = [_Change(key, STORING) for key in written if key.resource not in _KEPT_IF_NEWER]
     for subject, later in _by_subject(planned.job_roles, changes).items():
         earlier = reverted.get(subject, RevertedWork())
         secrets = tuple(dict.fromkeys((*later.secrets, *earlier.secrets)))
         others = tuple(dict.fromkeys((*later.others, *earlier.others)))
-        reverted[subject] = RevertedWork(secrets=secrets, others=others)
+        reverted[subject] = RevertedWork(secrets=secrets, others=others, omitted=max(earlier.omitted, later.omitted))
     return WorkAtStake(planned.job_roles, planned.secret_writers, reverted)
 
 
@@ -101,7 +134,11 @@ def writable_namespaces(roles: JobRoles, resource: str) -> set[str | None]:
 
 
 def _changes(
-    snapshot: OutlineStore, live: OutlineStore, resource: str, namespaces: Collection[str | None]
+    snapshot: OutlineStore,
+    live: OutlineStore,
+    resource: str,
+    namespaces: Collection[str | None],
+    deleted: Collection[str],
 ) -> Iterator[_Change]:
     kind = kind_of(resource)
     for full_name in {*snapshot.names(kind), *live.names(kind)}:
@@ -109,9 +146,12 @@ def _changes(
         if live.shares(snapshot, kind, full_name) or not (None in namespaces or namespace in namespaces):
             continue
         if full_name not in snapshot.names(kind):
-            verbs = None if resource in _KEPT_IF_NEWER else _STORING
+            verbs = None if resource in _KEPT_IF_NEWER else STORING
+        elif full_name not in live.names(kind) and namespace in deleted:
+            # No Job has deleted it, but one may have renewed it before it went with its namespace.
+            verbs = STORING if resource == "secrets" else None
         elif full_name not in live.names(kind):
-            verbs = _DELETING
+            verbs = DELETING
         else:
             verbs = rewriting_verbs(snapshot, live, kind, full_name)
         if verbs:
@@ -131,10 +171,10 @@ def rewriting_verbs(snapshot: OutlineStore, live: OutlineStore, kind: str, name:
             is_same = declared_state(old) == declared_state(new)
         is_recreated = _uid(old) != _uid(new)
     except ObjectError:  # it is encrypted, or was too much to read
-        return _STORING
+        return STORING
     if is_same:
         return None
-    return _STORING if is_recreated else _UPDATING
+    return STORING if is_recreated else UPDATING
 
 
 def _uid(value: bytes) -> str:
@@ -149,33 +189,35 @@ def _by_subject(roles: JobRoles, changes: Iterable[_Change]) -> dict[str, Revert
     # Many Jobs share a ServiceAccount.
     work_of = cache(partial(_reverted_work, roles, by_namespace))
     found = {subject: work_of(grants) for subject, grants in roles.grants.items()}
-    return {subject: work for subject, work in found.items() if work.secrets or work.others}
+    return {subject: work for subject, work in found.items() if work.names}
 
 
 def _reverted_work(
     roles: JobRoles, by_namespace: Mapping[str | None, Sequence[_Change]], grants: tuple[RoleGrant, ...]
 ) -> RevertedWork:
-    allowed = set()
+    renewals = set()
+    others = set()
     for grant in grants:
-        for change in by_namespace.get(grant.namespace, ()):
-            if _allows(roles, grant.role, change):
-                allowed.add(change)
-    renewals = {change for change in allowed if change.is_renewal}
-    return RevertedWork(secrets=_describe(renewals), others=_describe(allowed - renewals))
+        for change, rule in product(by_namespace.get(grant.namespace, ()), roles.rules[grant.role]):
+            if not _allows(rule, change):
+                continue
+            if change.is_renewal and not rule.is_implied:
+                renewals.add(change)
+            else:
+                others.add(change)
+    others -= renewals
+    named = RevertedWork(secrets=_first_names(renewals), others=_first_names(others))
+    return replace(named, omitted=len(renewals) + len(others) - len(named.names))
 
 
-def _allows(roles: JobRoles, role: str, change: _Change) -> bool:
-    for rule in roles.rules[role]:
-        is_named = not rule.names or change.key.name in rule.names
-        if is_named and not change.verbs.isdisjoint(rule.verbs) and names_resource(rule, change.key.resource):
-            return True
-    return False
+def _allows(rule: WriteRule, change: _Change) -> bool:
+    if rule.is_implied and not change.is_renewal:
+        return False
+    is_named = not rule.names or change.key.name in rule.names
+    return is_named and not change.verbs.isdisjoint(rule.verbs) and names_resource(rule, change.key.resource)
 
 
-def _describe(changes: Collection[_Change]) -> tuple[str, ...]:
+def _first_names(changes: Collection[_Change]) -> tuple[str, ...]:
     """Put the workloads first: a reverted one may be down."""
     ordered = sorted(changes, key=lambda change: (change.key.resource not in _WORKLOADS, change.key))
-    names = [str(change) for change in ordered[:_MAX_NAMES]]
-    if hidden_count := len(ordered) - len(names):
-        names.append(f"{hidden_count:,} more")
-    return tuple(names)
+    return tuple(map(str, ordered[:MAX_LISTED]))

@@ -85,6 +85,7 @@ class EffectReason(StrEnum):
     DEADLINE_PASSED = "deadline-passed", EffectKind.RUNS_AGAIN
     SECRET_RENEWED = "secret-renewed", EffectKind.RUNS_AGAIN
     RUN_REPEATS = "run-repeats", EffectKind.RUNS_AGAIN
+    SUSPENSION_OVERRULED = "suspension-overruled", EffectKind.RUNS_AGAIN
     CRON_JOB_RESUMED = "cron-job-resumed", EffectKind.RUNS_AGAIN
     REPLACEMENT_UNLISTED = "replacement-unlisted", EffectKind.RUNS_TWICE
     POD_VANISHED = "pod-vanished", EffectKind.RUNS_TWICE
@@ -100,8 +101,6 @@ class EffectReason(StrEnum):
     DISK_ORPHANED = "disk-orphaned", EffectKind.DISK_ORPHANED
     OLDER_IMAGE = "older-image", EffectKind.OLDER_IMAGE
     DISK_MISSING = "disk-missing", EffectKind.DISK_MISSING
-    SECRET_NOT_RENEWED = "secret-not-renewed", EffectKind.OLDER_CONFIGURATION
-    RUN_TOO_LATE = "run-too-late", EffectKind.OLDER_CONFIGURATION
     OLDER_CONFIGURATION = "older-configuration", EffectKind.OLDER_CONFIGURATION
     ADDRESS_UNALLOCATED = "address-unallocated", EffectKind.ADDRESS_UNALLOCATED
     RESIZE_REVERTED = "resize-reverted", EffectKind.RESIZE_REVERTED
@@ -246,7 +245,7 @@ class SecretWriters(Frozen):
     """Those whose ServiceAccounts may write Secrets, as `NAMESPACE/NAME`. This decides where no objects are compared.
 
     Attributes:
-        cron_jobs: These repeat their runs on purpose.
+        cron_jobs: These may have renewed a token.
         jobs: The unfinished Jobs. One that has completed since is suspended, unless a CronJob owns it.
     """
 

@@ -88,7 +88,7 @@ Format 17 has all protective writes in ``protection``, and drops ``default_write
 Format 18 drops ``secret_keys`` from ``snapshot`` and ``copied_from``.
 Format 19 adds ``baseline``, the claim phase's ``queries``, a pause's ``is_recorded``, the estimate's ``copy_s``,
 the protection's ``keys``, the applications' evidence about Jobs and webhooks, and more kinds of writes.
-Format 20 adds the reasons of effects and losses.
+Format 20 adds the reasons of effects and losses, the narrow roles of CronJobs, and more facts about a skipped run.
 """
 _FIRST_PACKED_FORMAT = 7
 _FIRST_EXPANDED_FORMAT = 9

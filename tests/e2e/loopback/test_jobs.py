@@ -1,4 +1,4 @@
-"""Which runs repeat under real controllers that keep Tokyo's time. Each case is a namespace with the role `edit`."""
+"""Which runs repeat under real controllers that keep Tokyo's time. Each case is a namespace, most with `edit`."""
 
 import os
 import subprocess
@@ -28,7 +28,10 @@ def deploy(plane, slot_s):
     for name in (*WITH_RUNS, "install", "deadline"):
         space = Namespace(plane, name)
         plane.kubectl("create", "namespace", name)
-        if name != "roleless":
+        if name == "token":
+            space.kubectl("create", "role", "renew", "--resource=secrets", "--verb=patch")
+            space.kubectl("create", "rolebinding", "renew", "--role=renew", "--serviceaccount=token:default")
+        elif name != "roleless":
             space.kubectl("create", "rolebinding", "edit", "--clusterrole=edit", f"--serviceaccount={name}:default")
         if name in WITH_RUNS:
             space.create_cron_job("night", daily_at(slot_s, ZONE))
@@ -156,7 +159,8 @@ def test_a_drill_neither_repeats_nor_suspends_nor_advises(restored):
 
 
 def test_a_clean_up_whose_cron_job_was_deleted_does_not_strike_again(restored):
-    assert restored.releases("clean-up") == []
+    ((sentence, _),) = restored.releases("clean-up")
+    assert "Secret clean-up/token" in sentence
     assert restored["clean-up"].runs_of("night") == []
 
 
@@ -201,11 +205,11 @@ def test_a_webhook_without_a_service_was_dead_before(restored):
     assert [webhook.name for webhook in restored.forecast.applications.dead_webhooks] == ["gone.example.com"]
 
 
-def test_without_etcd_only_a_run_that_may_write_secrets_repeats(history, tmp_path):
+def test_without_etcd_only_a_run_with_a_narrow_role_repeats(history, tmp_path):
     fields = {"controller_options": NO_ELECTION, "stopped_s": history.stopped_s}
     with restored_plane(tmp_path, history.programs, history.backup, LiveEvidence(), **fields) as started:
         restored = Restored(*started)
-        for name in ("drill", "scale", "quota"):
-            wait(lambda name=name: restored[name].runs_of("night"))
 
-        assert restored["roleless"].runs_of("night") == []
+        for name in set(WITH_RUNS) - {"token"}:
+            assert restored[name].runs_of("night") == []
+            assert restored.releases(name)

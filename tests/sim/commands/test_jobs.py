@@ -17,7 +17,7 @@ BINDING = {"subjects": [{"kind": "ServiceAccount", "name": "default"}], "roleRef
 
 def cron_job(last_run):
     status = {"lastScheduleTime": last_run, "lastSuccessfulTime": last_run}
-    return stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, status)
+    return stored("CronJob", "shop/night", {"schedule": "0 2 * * *", "successfulJobsHistoryLimit": 0}, status)
 
 
 def secret(token):
@@ -45,7 +45,7 @@ def test_a_run_is_decided_by_what_is_reverted(moment, written, is_repeated, is_n
 
     async def story(site):
         site.shop.add(cron_job(BEFORE), secret("YQ=="), widget(1, 1))
-        site.shop.add(("Role", "shop/edit", {"metadata": {}, "rules": RULES}))
+        site.shop.add(("Role", "shop/edit", {"metadata": {}, "rules": RULES[:1] if is_repeated else RULES}))
         site.shop.add(("RoleBinding", "shop/edit", {"metadata": {}, **BINDING}))
         await site.back_up()
         if moment:

@@ -152,8 +152,7 @@ def test_only_a_suspended_job_waits_for_the_operator(column):
 @every_column
 def test_run_of_a_cron_job(column):
     last_run = after_work(column).copy.read("CronJob", "shop/night")["status"]["lastScheduleTime"]
-    # Without the live objects, the hosts show that no run has left a pod.
-    is_skipped = column.is_readable and column.command != NO_PROTECT
+    is_skipped = column.command != NO_PROTECT
     assert last_run.startswith("2026-11-22" if is_skipped else "2026-11-21")
 
 

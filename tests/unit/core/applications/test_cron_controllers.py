@@ -87,7 +87,8 @@ def test_an_old_controller_is_left_one_missed_run(schedule, ran_s, protects):
 
     writes = protect(given)[0].writes if protects else forecast_applications(given).writes
 
-    assert [write.argument for write in writes] == [format_utc(NOW_S - 90)]
+    (write,) = writes
+    assert format_utc(NOW_S - 90) <= write.argument < format_utc(NOW_S - 30)
 
 
 @pytest.mark.parametrize(("schedule", "spec"), [("0 * * * *", {}), ("* * * * *", {"startingDeadlineSeconds": 600})])

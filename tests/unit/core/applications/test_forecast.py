@@ -251,7 +251,7 @@ def test_the_hosts_overrule_a_member_that_has_fallen_behind():
     found = effects(snapshot, snapshot, pods, live_note="it has no quorum", workers=["w1"])
 
     assert found == effects(snapshot, None, pods, workers=["w1"])
-    assert found[0] == "CronJob shop/night will repeat its run of 2030-01-02T02:00:00Z"
+    assert "CronJob shop/night will repeat its run of 2030-01-02T02:00:00Z" in found
 
 
 def test_a_share_that_a_pod_mounts_directly_is_no_newer_volume():

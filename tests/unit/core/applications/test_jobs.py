@@ -83,7 +83,9 @@ def test_a_pod_that_may_still_run_is_not_stopped_and_the_plan_keeps_its_warning(
 
 
 def test_a_run_that_its_cron_job_has_pruned_is_removed():
-    forecast, restored = protect(forecast_input([cron_job(), job(owner="CronJob night"), shard(0)], [cron_job()], []))
+    live = [cron_job(ACTIVE | {"lastSuccessfulTime": "2030-01-02T02:01:00Z"})]
+
+    forecast, restored = protect(forecast_input([cron_job(), job(owner="CronJob night"), shard(0)], live, []))
 
     assert not restored.names("Job")
     assert not restored.names("Pod")
@@ -244,24 +246,9 @@ DUE = {"lastScheduleTime": "2030-01-01T02:00:00Z"}
 LAST_RUN = f"night-{int(NOW_S - 3630) // 60}-bbbbb"
 
 
-@pytest.mark.parametrize(
-    ("snapshot", "pods", "expected"),
-    [
-        ([job()], [], set()),
-        ([job()], [ended("pay-bbbbb")], {"suspend-job"}),
-        ([job()], [ended("pay-3-bbbbb")], {"suspend-job"}),
-        ([job()], None, {"suspend-job"}),
-        ([job(), stored("Node", "silent")], [], {"suspend-job"}),
-        ([stored("Job", "shop/pay", {"ttlSecondsAfterFinished": 0})], [], {"suspend-job"}),
-        ([cron_job(DUE)], [], set()),
-        ([cron_job(DUE)], [ended(LAST_RUN)], {"skip-runs"}),
-        ([cron_job(DUE)], None, {"skip-runs"}),
-        ([cron_job(DUE, successfulJobsHistoryLimit=0)], [], {"skip-runs"}),
-        ([cron_job(DUE, jobTemplate={"spec": {"ttlSecondsAfterFinished": 60}})], [], {"skip-runs"}),
-    ],
-)
-def test_without_live_objects_the_hosts_show_whether_work_has_begun(snapshot, pods, expected):
-    assert kinds(forecast_input(snapshot, None, pods)) == expected
+@pytest.mark.parametrize("pods", [None, [], [ended("pay-bbbbb"), ended(LAST_RUN)]])
+def test_without_live_objects_a_missing_log_proves_nothing(pods):
+    assert kinds(forecast_input([job(), cron_job(DUE)], None, pods)) == {"suspend-job", "skip-runs"}
 
 
 def pending_pod(node="w1"):
@@ -287,6 +274,7 @@ UNSTARTED = {"unstarted_pods": ["shop/pay-0-bbbbb"]}
         pytest.param([shard(0)], [job()], [running("pay-0-ccccc")], LAGGING, False, id="its successor runs"),
         pytest.param([], [job()], [ended("pay-bbbbb")], LAGGING, True, id="a newer pod has ended in the outage"),
         pytest.param([pending_pod("")], [job(), pending_pod("")], [ended("pay-0-bbbbb")], LAGGING, True, id="unbound"),
+        pytest.param([], [job({"active": 1})], [], LAGGING, True, id="a newer pod has left no log"),
         pytest.param([], [job({"failed": 1})], [ended("pay-bbbbb")], LAGGING, False, id="it waits for a retry"),
     ],
 )
@@ -303,7 +291,7 @@ def test_without_current_objects_only_a_job_that_may_have_finished_is_suspended(
         (FAILED, None, True),
         ({"active": 1}, None, True),
         (None, "2030-01-02T02:01:00Z", False),
-        (None, "2030-01-01T02:01:00Z", False),
+        (None, "2030-01-01T02:01:00Z", True),
     ],
 )
 def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_success, is_listed):

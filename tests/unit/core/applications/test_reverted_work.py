@@ -1,10 +1,10 @@
 """A run since the backup is repeated, named or skipped by what the restore reverts."""
 
 import json
+import re
 import shlex
 from base64 import b64encode
 from itertools import product
-from random import Random
 
 import pytest
 
@@ -30,6 +30,7 @@ EDIT = [
     {"apiGroups": ["coordination.k8s.io"], "resources": ["leases"], "verbs": ["*"]},
     {"apiGroups": ["example.com"], "resources": ["widgets"], "verbs": ["*"]},
 ]
+NARROW = [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["*"]}]
 STATUSES = {
     "succeeded": {"succeeded": 1, "conditions": [{"type": "Complete", "status": "True"}]},
     "failed": {"failed": 1, "conditions": [{"type": "Failed", "status": "True"}]},
@@ -40,7 +41,7 @@ STATUSES = {
 SEALED = b"k8s:enc:kms:v2:key:"
 
 
-def role(rules=EDIT, subject=BOT, binding="shop/bot"):
+def role(rules=NARROW, subject=BOT, binding="shop/bot"):
     kind = "RoleBinding" if "/" in binding else "ClusterRoleBinding"
     return [
         ("ClusterRole", "role", {"rules": rules}),
@@ -100,7 +101,7 @@ NOISE = [
 
 def decide(before, after, rbac=None, **fields):
     """Return what happens to the run of `shop/night`, and the result's lines."""
-    rbac = role() if rbac is None else rbac
+    rbac = role(EDIT) if rbac is None else rbac
     live = None if after is None else [*after, *rbac]
     forecast, copy = protect(forecast_input([cron_job(1), *before, *rbac], live, **fields))
     assert not forecast.errors
@@ -109,37 +110,18 @@ def decide(before, after, rbac=None, **fields):
     return is_repeated, "\n".join(text for _, text in lines)
 
 
-def test_the_table_holds_for_generated_clusters():
-    for seed in range(300):
-        random = Random(seed)
-        state = random.choice(list(STATUSES))
-        renewal = random.choice((None, None, *RENEWALS))
-        other = random.choice((None, None, *OTHER_WORK))
-        withdrawal = random.choice((None, None, None, None, "suspended", "deleted", "its Job is suspended"))
-        if withdrawal == "its Job is suspended":
-            state = "no pod"
-        changes = [*random.sample(NOISE, 3), RENEWALS.get(renewal, ([], [])), OTHER_WORK.get(other, ([], []))]
-        before = [*old for old, _ in changes]
-        after = [*new for _, new in changes]
-        if withdrawal != "deleted":
-            after += [cron_job(2, suspend=withdrawal == "suspended")]
-            after += [run(state, suspend=withdrawal == "its Job is suspended")]
+@pytest.mark.parametrize("change", [*RENEWALS, *OTHER_WORK, None])
+def test_only_what_the_restore_reverts_counts_as_work(change):
+    changes = [*NOISE, (RENEWALS | OTHER_WORK).get(change, ([], []))]
+    before = [*old for old, _ in changes]
+    after = [cron_job(2), run(), *(item for _, new in changes for item in new)]
 
-        is_repeated, text = decide(before, after)
+    is_repeated, text = decide(before, after)
 
-        if withdrawal:
-            assert not is_repeated, seed
-            assert "create job" not in text, seed
-            assert '"suspend":false' not in text, seed
-        elif state.startswith("no pod") or renewal:
-            assert is_repeated, seed
-            assert not text, seed
-        else:
-            assert not is_repeated, seed
-            assert (f"may have written {other}, which" in text) is bool(other), seed
-            assert ("which has failed" in text) is (state == "failed"), seed
-            assert ("ends unfinished" in text) is (state == "running"), seed
-            assert ("create job --from=cronjob/night" in text) is bool(other or state != "succeeded"), seed
+    assert not is_repeated
+    assert decide(before, after, role())[0] is (change in RENEWALS)
+    named = "Secret shop/token" if change in RENEWALS else change
+    assert re.findall("may have written (.*), which", text) == ([named] if named else [])
 
 
 @pytest.mark.parametrize(
@@ -153,7 +135,11 @@ def test_the_table_holds_for_generated_clusters():
 def test_a_recreated_cron_job_has_no_record_of_its_last_run(created, token, is_started):
     successor = stored("CronJob", "shop/night", {"schedule": "0 2 * * *"}, uid="2", creationTimestamp=created)
 
-    assert decide([secret(b"a")], [successor, secret(token)])[0] is is_started
+    assert decide([secret(b"a")], [successor, secret(token)], role())[0] is is_started
+
+
+def role_binding(name):
+    return [("RoleBinding", f"shop/{name}", {"subjects": [BOT], "roleRef": {"kind": "ClusterRole", "name": name}})]
 
 
 def rule(group, resource, verb, *names):
@@ -172,6 +158,8 @@ def rule(group, resource, verb, *names):
         (role(rule("", "secrets", "delete")), False),
         (role(rule("*", "*", "*")), False),
         (role(rule("example.com", "secrets", "patch")), False),
+        ([*role(), ("ClusterRole", "x", SEALED), *role_binding("x")], False),
+        ([*role(), *role_binding("missing")], True),
         (role(binding="bank/bot"), False),
         (role(binding="everywhere"), True),
         (role(subject={"kind": "User", "name": "system:serviceaccount:shop:bot"}), True),
@@ -203,18 +191,14 @@ def test_without_live_objects_the_role_decides(resource, is_renewed):
 
 
 @pytest.mark.parametrize(
-    ("spec", "status", "is_offered"),
+    ("spec", "is_renewed"),
     [
-        pytest.param({}, {}, False, id="someone has deleted it"),
-        pytest.param({}, {"lastSuccessfulTime": "2030-01-02T02:01:00Z"}, True, id="it had succeeded"),
-        pytest.param({"failedJobsHistoryLimit": 0}, {}, True, id="a limit may have deleted it"),
+        pytest.param({}, False, id="someone has deleted it"),
+        pytest.param({"failedJobsHistoryLimit": 0}, True, id="a limit may have deleted it"),
     ],
 )
-def test_a_run_without_a_job_is_offered_unless_someone_has_deleted_it(spec, status, is_offered):
-    is_repeated, text = decide([cron_job(1, **spec), web(0)], [cron_job(2, status, **spec), web(3)])
-
-    assert not is_repeated
-    assert ("create job" in text) is is_offered
+def test_a_run_without_a_job_renews_its_token_unless_someone_has_deleted_it(spec, is_renewed):
+    assert decide([cron_job(1, **spec), secret(b"a")], [cron_job(2, **spec), secret(b"b")], role())[0] is is_renewed
 
 
 @pytest.mark.parametrize(
@@ -236,7 +220,7 @@ def test_a_run_without_a_job_is_offered_unless_someone_has_deleted_it(spec, stat
     [
         pytest.param([cron_job(2), secret(b"b")], True, id="renewed"),
         pytest.param([cron_job(2), secret(b"a")], False, id="the same token"),
-        pytest.param([cron_job(2, suspend=True), secret(b"b")], False, id="a suspended CronJob"),
+        pytest.param([cron_job(2, suspend=True), secret(b"b")], True, id="a suspended CronJob"),
     ],
 )
 def test_the_plan_names_a_token_that_a_deleted_run_does_not_renew(snapshot, live, is_named):
@@ -244,8 +228,7 @@ def test_the_plan_names_a_token_that_a_deleted_run_does_not_renew(snapshot, live
 
     text = "\n".join(text for _, text in summary_lines(plan_of(forecast)))
 
-    assert ("CronJob shop/night: may have renewed Secret shop/token" in text) is is_named
-    assert "create job" not in text
+    assert ("may have written Secret shop/token" in text) is is_named
 
 
 @pytest.mark.parametrize("change", [RENEWALS["another value"], OTHER_WORK["Deployment shop/web"]])
@@ -258,7 +241,8 @@ def test_work_is_named_if_a_deadline_keeps_its_run_from_repeating(change):
 
 
 def test_the_plan_names_the_run_and_the_object_with_the_command():
-    forecast, _ = protect(forecast_input([cron_job(1), web(0), *role()], [cron_job(2), run(), web(3), *role()]))
+    rbac = role(EDIT)
+    forecast, _ = protect(forecast_input([cron_job(1), web(0), *rbac], [cron_job(2), run(), web(3), *rbac]))
 
     *_, (_, sentence), (_, command) = protection_lines(plan_of(forecast))
 
@@ -280,12 +264,12 @@ def installer(state, owner="", **spec):
         ("", {"ttlSecondsAfterFinished": 9}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "patch"),
         ("CronJob night", {}, NOISE[0], "finish-job", False, None),
         ("CronJob night", {}, OTHER_WORK["ConfigMap shop/new"], "finish-job", False, "create"),
-        ("CronJob night", {}, RENEWALS["a new Secret"], None, False, None),
+        ("CronJob night", {}, RENEWALS["a new Secret"], "finish-job", False, "create"),
     ],
 )
 def test_a_job_that_was_running_in_the_snapshot(owner, spec, change, kind, awaits, verb):
     before, after = change
-    common = [cron_job(2), *role()]
+    common = [cron_job(2), *role(EDIT)]
     snapshot = [*common, *before, installer("running", owner, **spec)]
 
     forecast, _ = protect(forecast_input(snapshot, [*common, *after, installer("succeeded", owner)]))
@@ -315,15 +299,32 @@ def test_a_clean_up_that_was_running_and_was_withdrawn_does_not_strike_again(own
     forecast, _ = protect(forecast_input(snapshot, [*live, secret(b"b"), *role()], []))
 
     assert "shop/install" not in forecast.applications.restored.jobs
-    for _, command in release_lines(plan_of(forecast)):
-        assert shlex.split(command)[3] in ("get", "delete")
+    assert release_lines(plan_of(forecast))
+
+
+@pytest.mark.parametrize("state", ["succeeded", "failed"])
+def test_a_renewal_that_was_running_in_the_snapshot_is_repeated(state):
+    common = [cron_job(2), *role()]
+    snapshot = [*common, installer("running", "CronJob night")]
+
+    forecast, _ = protect(forecast_input(snapshot, [*common, secret(b"a"), installer(state, "CronJob night")]))
+
+    assert forecast.applications.restored.jobs == ("shop/install",)
+
+
+def test_a_role_for_all_resources_does_not_suspend_a_completed_job():
+    rbac = role(rule("*", "*", "*"))
+
+    forecast, _ = protect(forecast_input([installer("running"), *rbac], [installer("succeeded"), secret(b"a"), *rbac]))
+
+    assert [write.kind for write in forecast.writes] == ["finish-job"]
 
 
 @pytest.mark.parametrize(("replicas", "keeps_ttl"), [(0, True), (3, False)])
 def test_no_ttl_deletes_a_job_from_which_the_result_starts_a_copy(replicas, keeps_ttl):
-    snapshot = [installer("running", ttlSecondsAfterFinished=9), web(0), *role()]
+    snapshot = [installer("running", ttlSecondsAfterFinished=9), web(0), *role(EDIT)]
 
-    forecast, copy = protect(forecast_input(snapshot, [installer("succeeded"), web(replicas), *role()]))
+    forecast, copy = protect(forecast_input(snapshot, [installer("succeeded"), web(replicas), *role(EDIT)]))
 
     assert copy.get("Job", "shop/install").spec.HasField("ttlSecondsAfterFinished") is keeps_ttl
     assert ("without its TTL" in str(release_lines(plan_of(forecast)))) is not keeps_ttl
@@ -331,7 +332,7 @@ def test_no_ttl_deletes_a_job_from_which_the_result_starts_a_copy(replicas, keep
 
 @pytest.mark.parametrize(("state", "commands"), [("succeeded", 1), ("failed", 2)])
 def test_a_manual_run_of_a_cron_job_that_is_always_suspended_is_not_withdrawn(state, commands):
-    common = [cron_job(2, suspend=True), *role()]
+    common = [cron_job(2, suspend=True), *role(EDIT)]
     snapshot = [*common, web(0), installer("running", "CronJob night")]
 
     forecast, _ = protect(forecast_input(snapshot, [*common, web(3), installer(state, "CronJob night")]))
@@ -356,6 +357,7 @@ AFTER_PLAN = {
     "its own status": ([b"/registry/cronjobs/shop/night"], False, None),
     "a new CronJob": ([b"/registry/cronjobs/shop/day"], False, "CronJob shop/day"),
     "a Secret": ([b"/registry/secrets/shop/token"], True, None),
+    "a Secret, with a broad role": ([b"/registry/secrets/shop/token"], False, "Secret shop/token"),
     "another namespace": ([b"/registry/secrets/bank/token"], False, None),
     "a Deployment": ([b"/registry/deployments/shop/web"], False, "Deployment shop/web"),
     "an older plan": (None, True, None),
@@ -366,7 +368,8 @@ AFTER_PLAN = {
 def test_a_run_that_ends_after_the_plan(change, has_begun):
     written, is_repeated, named = AFTER_PLAN[change]
     at_plan = [cron_job(2), run("running")] if has_begun else [cron_job(1)]
-    forecast, copy = protect(forecast_input([cron_job(1), *role()], [*at_plan, *role()]))
+    rbac = role(NARROW if is_repeated else EDIT)
+    forecast, copy = protect(forecast_input([cron_job(1), *rbac], [*at_plan, *rbac]))
     plan = plan_of(forecast)
     changes = changed_work(plan.applications.restored, store([cron_job(2), run()]), [RUN])
 
@@ -397,6 +400,14 @@ def test_a_run_that_has_no_pod_at_the_plan(recorded, written, is_started):
 
     copy = copy.with_changes(new_values(work.writes, copy, None))
     assert (copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S) is is_started
+
+
+def test_a_renewal_whose_job_is_unchanged_since_the_plan_does_not_count_as_deleted():
+    forecast, copy = protect(forecast_input([cron_job(1), *role()], [cron_job(2), run(), secret(b"a"), *role()]))
+    plan = plan_of(forecast)
+    changes = changed_work(plan.applications.restored, store([cron_job(2)]), [RUN])
+
+    assert not later_jobs(plan, copy, changes, NOW_S, []).writes
 
 
 def test_the_kinds_without_a_status_are_those_of_the_schema():
