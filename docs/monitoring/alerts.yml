@@ -109,6 +109,31 @@ groups:
           summary: The etcd backups on {{ or $labels.exported_host $labels.host }} of {{ or $labels.exported_cluster $labels.cluster }} are not being uploaded.
           description: "See journalctl -u 'orchestrator-upload-*' on {{ or $labels.exported_host $labels.host }}."
 
+      # Only a schedule with --wal and --upload has pieces. Each master may miss two uploads.
+      - alert: EtcdBackupUploadLags
+        expr: etcd_backup_checked_timestamp_seconds - etcd_backup_uploaded_until_timestamp_seconds > 900 and etcd_backup_uploads_pieces == 1
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: The uploaded copy of {{ or $labels.exported_cluster $labels.cluster }} lacks more than the last 15 minutes.
+          description: "They would be lost with the masters. For the cause, run orchestrator backup status -i INVENTORY"
+
+      # These two need the metrics of `backup status LOCATION`.
+      - alert: EtcdBackupCopyNotOk
+        expr: etcd_backup_copy_status > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd backups in {{ $labels.location }} are missing, stale or unreadable.
+          description: "For the cause, run orchestrator backup status LOCATION"
+
+      - alert: EtcdBackupCopyStatusStale
+        expr: time() - etcd_backup_copy_checked_timestamp_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: The etcd backups in {{ $labels.location }} were last checked {{ $value | humanizeDuration }} ago.
+          description: "Does orchestrator backup status LOCATION --prometheus FILE still run?"
+
       - alert: EtcdBackupCannotRebuild
         expr: etcd_backup_can_rebuild == 0 and etcd_backup_rebuild_expected == 1
         for: 1h

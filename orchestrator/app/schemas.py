@@ -16,6 +16,7 @@ from orchestrator.core.report.backups.documents import (
     BackupDocument,
     BackupListDocument,
     BackupStatusDocument,
+    CopyStatusDocument,
     SalvageDocument,
     ScheduleDocument,
 )
@@ -38,6 +39,7 @@ from orchestrator.frozen import Document
 
 DOCUMENTS: dict[str, type[Document]] = {
     "backup": BackupDocument,
+    "backup-copy-status": CopyStatusDocument,
     "backup-list": BackupListDocument,
     "backup-status": BackupStatusDocument,
     "changes": ChangesDocument,

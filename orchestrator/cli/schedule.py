@@ -14,6 +14,7 @@ lazy from orchestrator.adapters.screen.layout import print_whole
 lazy from orchestrator.adapters.screen.reporters import stderr_console, stdout_console
 lazy from orchestrator.adapters.stores.age import read_public_keys
 lazy from orchestrator.app.backups import schedules
+lazy from orchestrator.app.backups.copy_status import evaluate_copy_for_nagios, show_copy_status
 lazy from orchestrator.app.backups.status import StatusRequest, evaluate_for_nagios, show_status
 lazy from orchestrator.app.session.session import Session
 lazy from orchestrator.cli.choices import typed_choices
@@ -123,11 +124,18 @@ def schedule(
 
 def status(
     inventory: options.Inventory,
+    place: Annotated[
+        str | None,
+        typer.Argument(metavar=options.LOCATION, description="Read only this copy: DIR, sftp://... or s3://..."),
+    ] = None,
     nagios: Annotated[
         bool, typer.Option("--nagios", description="Print one line for Nagios; exit 0, 1, 2 or 3.")
     ] = False,
     warn_after: Annotated[
-        str, typer.Option("--warn-after", metavar="PERIOD", description="With --nagios: backup age for WARNING.")
+        str,
+        typer.Option(
+            "--warn-after", metavar="PERIOD", description="Backup age for WARNING, with --nagios or LOCATION."
+        ),
     ] = "12h",
     critical_after: Annotated[
         str, typer.Option("--critical-after", metavar="PERIOD", description="Backup age for CRITICAL.")
@@ -142,17 +150,18 @@ def status(
 ) -> None:
     """Show the scheduled backups of every master.
 
-    Says whether `restore --snapshot latest` would work, and how to clear each problem. Also shows the WAL archive's
-    recoverable window, and whether the uploaded files could rebuild the masters. Fails if the status is critical.
+    Says whether `restore --snapshot latest` would work, and how to clear each problem. Also shows up to when the
+    masters' disks, and the uploaded files alone, can recover the cluster. Fails if the status is critical. With a
+    LOCATION, checks the copy there instead, without an inventory or a key.
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
     session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
-    request = StatusRequest(warn_after, critical_after, prometheus)
+    request = StatusRequest(warn_after, critical_after, prometheus, place)
     if not nagios:
-        show(run_command(show_status, request, session), session, as_json)
+        show(run_command(show_status if place is None else show_copy_status, request, session), session, as_json)
         return
-    result = run_command(evaluate_for_nagios, request, session)
+    result = run_command(evaluate_for_nagios if place is None else evaluate_copy_for_nagios, request, session)
     print_whole(stdout_console(), printable(result.line))
     raise typer.Exit(result.code)
 

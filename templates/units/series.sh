@@ -2,8 +2,8 @@
 #   wal/SERIES/            consecutive segments of one history. SERIES is HISTORY-FIRST, where HISTORY is a counter and a
 #                          time, and FIRST is the number of its first segment. Lost segments start a new series.
 #   wal/SERIES/.next       the name and identity of the segment that comes next
-#   wal/SERIES/.lost       exists if etcd purged all segments that could show how this history went on
-#   wal/SERIES/.hole.SEGMENT  exists if that segment lacks entries, and is dated when the member skipped them
+#   wal/SERIES/lost        exists if etcd purged all segments that could show how this history went on
+#   wal/SERIES/hole.SEGMENT.TIME  exists if that segment lacks entries, which the member skipped at that time
 #   wal/.current.ARCHIVER  the series in use, the name and identity of the open segment, and etcd's WAL directory
 # ARCHIVER names the cluster and the host, because several masters may share one directory on a file server.
 archive=$folder/wal archiver='{{ archiver }}'
@@ -20,6 +20,7 @@ continued_series() { # Prints the series whose next segment is in the live WAL. 
     done
     return 1
 }
+name_of_time() { date -u -d "@$1" +%Y%m%dt%H%M%Sz; } # SECONDS
 new_history() {
     number=0
     for path in "$archive"/$series_pattern; do
@@ -27,7 +28,7 @@ new_history() {
         name=${path##*/}
         number=$((1${name%%-*} - 1000000)) # With a leading zero, the number would be octal.
     done
-    printf '%06d-%s\n' "$((number + 1))" "$(date -u -d "@$(time_for_name)" +%Y%m%dt%H%M%Sz)"
+    printf '%06d-%s\n' "$((number + 1))" "$(name_of_time "$(time_for_name)")"
 }
 start_series() { # SEGMENT: creates the series that starts with this live segment, and prints its name.
     history=
@@ -36,7 +37,7 @@ start_series() { # SEGMENT: creates the series that starts with this live segmen
         if is_same_segment "$wal/$last_open" "$identity"; then
             history=${previous%-*}
         elif [ -d "$archive/$previous" ] && [ "$((0x${last_open%-*}))" -lt "$((0x${1%-*}))" ]; then
-            touch "$archive/$previous/.lost" # A restore or a rejoin would have started from 0 again.
+            touch "$archive/$previous/lost" # A restore or a rejoin would have started from 0 again.
         fi
     fi
     name=${history:-$(new_history)}-${1%-*}

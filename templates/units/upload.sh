@@ -37,13 +37,37 @@ own_histories() { # Another cluster or master may share this directory, and uplo
         cut -d ' ' -f 1 "wal/.current.$uploader" 2>/dev/null
     } | cut -d - -f 1,2 | sort -u
 }
-segment_files() {
+series_files() ( # SERIES: prints its files in the order in which a replay needs them. A marker limits those after it.
+    for file in "wal/$1"/hole.$segment_pattern.*z "wal/$1/lost" "wal/$1"/$segment_pattern.gz* \
+        "wal/pieces/$1"/$hex16-$hex16/[0-9]*.gz*; do
+        case $file in *[!0-9a-z./-]* | *.gz*.gz*) continue ;; esac
+        case $file in
+        *.gz"$required_ending" | *.gz.age | */hole.*) echo "$file" ;;
+        */lost) if [ -e "$file" ]; then echo "$file"; fi ;;
+        esac
+    done
+)
+wal_files() {
+    [ -n "$archives_wal" ] || return 0
     own_histories | while read -r history; do
-        for file in "wal/$history"-$hex16/$segment_pattern.gz*; do
-            case ${file#*.wal} in .gz"$required_ending" | .gz.age) echo "$file" ;; esac
-        done
+        for series in "wal/$history"-$hex16; do series_files "${series#wal/}"; done
     done
 }
+wal_after() ( # NAMES: of the files on standard input, prints those that continue the backup whose metadata is in NAMES.
+    metadata=$(echo "$1" | grep '\.json$') || exit 0
+    base=$(recorded_bases . | grep -F "${metadata%.json} ") || exit 0
+    set -- $base # the backup, its series and its segment
+    while read -r file; do
+        case $file in
+        "wal/$2"/$segment_pattern.gz*) # etcd may not have applied the end of the previous segment before the snapshot.
+            name=${file##*/}
+            if [ "$((0x${name%-*} + 1))" -ge "$((0x${3%-*}))" ]; then echo "$file"; fi
+            ;;
+        */"$2"/*) echo "$file" ;;
+        esac
+    done
+)
+latest_pieces() { cat wal/$series_pattern/.piece 2>/dev/null; }
 {%- if with_secrets %}
 secrets_archives() { # newest first
     find . -maxdepth 1 -name "$cluster-????????t??????z.{{ host }}.secrets.tar.age" | cut -c 3- | sort -r
@@ -56,7 +80,7 @@ newest_files() { # Prints what a restore needs most.
     own_backup_files | head -n 1 | with_metadata
 }
 other_files() { # No name contains a space.
-    if [ -n "$archives_wal" ]; then segment_files; fi
+    wal_files
 {%- if with_secrets %}
     secrets_archives
 {%- endif %}
@@ -103,13 +127,25 @@ try() { # NAME: fails if the command does, and sets `failure` to the first such 
     return 0
 }
 has_newer_files() { [ "$(newest_files)" != "$newest" ]; }
+has_new_pieces() { [ "$(latest_pieces)" != "$pieces" ]; }
+give_way() {
+    if has_newer_files; then exit 0; fi # The next run begins with those.
+    if has_new_pieces; then exec sh "$0"; fi # The archiver cannot start this job while it runs.
+}
+may_go_on() { # A run that has failed must record that before it gives way.
+    if [ -z "$failure" ]; then
+        give_way
+    else
+        [ "$failures" -lt "$max_failures" ] && ! has_newer_files
+    fi
+}
 are_older_files_due() { # They are tried in two runs, and then once a day.
     [ "$rounds" -lt 2 ] || [ "$began" -lt "$round_s" ] || [ $((began - round_s)) -ge "$retry_older_s" ]
 }
 upload_older_files() { # NAME...: a refusal is quick, but a dead link must not hold up the next backup's upload.
     lost_s=0
     for name; do
-        if has_newer_files; then exit 0; fi
+        give_way
         tried_s=$(date +%s)
         try "$name" || lost_s=$((lost_s + $(date +%s) - tried_s))
         [ "$lost_s" -lt "$grace_s" ] || break
@@ -119,7 +155,7 @@ upload_older_files() { # NAME...: a refusal is quick, but a dead link must not h
 checksum=$(echo "$upload_command" | sha256sum)
 # What a pipeline has uploaded without pipefail, as in 0.4.0, may be empty.
 if has_pipeline "$upload_command"; then checksum="$checksum pipefail"; fi
-newest=$(newest_files)
+newest=$(newest_files) pieces=$(latest_pieces)
 others=$(other_files | match_any "$newest" -vx)
 files=$(printf '%s\n' "$newest" "$others" | grep .)
 if [ -e "$ledger" ] && [ ! -e "$earlier" ]; then # A schedule before format 5 may have uploaded any of them.
@@ -130,7 +166,7 @@ if [ "$(head -n 1 "$ledger" 2>/dev/null)" != "$checksum" ]; then # Another desti
     write_status "$earlier" "$(cat "$earlier" "$ledger" 2>/dev/null)" || exit 1
     write_status "$ledger" "$checksum" || exit 1
 fi
-for list in "$ledger" "$earlier" "$tried"; do
+for list in "$earlier" "$tried"; do
     forget_deleted "$list" || exit 1
 done
 
@@ -150,9 +186,17 @@ failures=0 failure=''
 for name in $urgent; do
     try "$name" || failures=$((failures + 1))
 done
-for name in $(untried_first "$new"); do
-    [ "$failures" -lt "$max_failures" ] || break
-    if [ -z "$failure" ] && has_newer_files; then exit 0; fi # The next run begins with those.
+# The newest backup's WAL goes in order, as long as that works. Then the files that have failed before come last.
+refused=
+for name in $(echo "$new" | wal_after "$newest"); do
+    may_go_on || break
+    if ! try "$name"; then
+        failures=$((failures + 1)) refused=$name
+        break
+    fi
+done
+for name in $(untried_first "$(echo "$new" | not_among "$ledger" | match_any "$refused" -vx)"); do
+    may_go_on || break
     try "$name" || failures=$((failures + 1))
 done
 if [ -z "$failure" ] && [ -n "$due" ]; then
@@ -166,7 +210,9 @@ if [ -n "$failure" ]; then
     write_status "$last" "$began $failure"
     exit 1
 fi
+forget_deleted "$ledger" || exit 1 # Until now, deleted pieces have shown how far the copy reaches.
 write_status "$older" "$(echo "$old" | not_among "$ledger" | grep -c .) $rounds $round_s"
 write_status ".upload.pending.$uploader" 0
 write_status ".upload.good.$uploader" "$(date +%s)" || exit 1
 write_status "$last" "$began good"
+if has_new_pieces; then exec sh "$0"; fi

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Written by orchestrator: archives the closed WAL segments of etcd of the cluster {{ cluster }}. A timer starts this
-# self-contained script.
+# Written by orchestrator: archives the WAL of etcd of the cluster {{ cluster }}. A timer starts this self-contained
+# script.
 #   .wal.last.ARCHIVER     the time and result of the latest attempt, with the reason
-#   .wal.good.ARCHIVER     the time of the latest attempt that left no closed segment unarchived
+#   .wal.good.ARCHIVER     the time of the latest attempt that left nothing unarchived
 #   wal/SERIES/SEGMENT.gz  a segment, with the time of etcd's last write; SEGMENT.gz.age is an encrypted one
 period='{{ period_s }}' lock='.wal.lock.{{ archiver }}' last='.wal.last.{{ archiver }}'
 {% include "units/begin.sh" %}
@@ -61,8 +61,10 @@ prune() { # CURRENT_SERIES
             prune_series "$1" "$(oldest_expiring_time)"
         elif [ -f "$directory/.next" ] && prune_series "${directory##*/}" "$oldest"; then
             is_older "$directory/.next" "$oldest" || continue
-            rm -f "$directory/.next" "$directory/.lost" "$directory"/.hole.*
-            rmdir "$directory" 2>/dev/null
+            [ ! -e "$directory/.piece" ] || is_older "$directory/.piece" "$oldest" || continue
+            remove_pieces "$archive/pieces/${directory##*/}"/$hex16-$hex16
+            rm -f "$directory/.next" "$directory/.piece" "$directory/lost" "$directory"/hole.*
+            rmdir "$archive/pieces/${directory##*/}" "$directory" 2>/dev/null
         fi
     done
 }
@@ -78,15 +80,15 @@ shares_disk_with() { # DIRECTORY
     [ "$(stat -L -c %d "$1" 2>/dev/null)" = "$(stat -L -c %d "$archive")" ] ||
         [ "$(storage_pool "$1")" = "$(storage_pool "$archive")" ]
 }
-require_disk_space() { # SEGMENT, which may not shrink at all.
+require_disk_space() { # BYTES, which may not shrink at all.
     shares_disk_with "$wal" || shares_disk_with "$member/snap" || return 0
-    segment_bytes=$(stat -c %s "$wal/$1" 2>/dev/null) || segment_bytes=0
+    needed_kib=$(($1 / 1024))
     database_bytes=$(stat -L -c %s "$member/snap/db" 2>/dev/null) || database_bytes=0
     sizes=$(disk_line "$archive" | grep -oE '( +[0-9]+){3} +[0-9]+%') || fail "cannot measure the free space of $archive"
     set -- $sizes # total, used and free KiB
     reserve_kib=$((2 * database_bytes / 1024 + 1048576))
     if [ "$reserve_kib" -lt $(($1 * 15 / 100)) ]; then reserve_kib=$(($1 * 15 / 100)); fi
-    if [ $(($3 - segment_bytes / 1024)) -lt "$reserve_kib" ]; then
+    if [ $(($3 - needed_kib)) -lt "$reserve_kib" ]; then
         fail "$archive is on etcd's disk, which has $(($3 / 1024)) MiB free and must keep $((reserve_kib / 1024)) MiB"
     fi
 }
@@ -127,13 +129,28 @@ find_series() { # Sets `series` and `open`.
     series=${position% *} open=${position#* }
 }
 
+{% include "units/pieces.sh" %}
+
+rename_old_markers() { # Before format 7, they were not uploaded, and a hole's time was only that of its file.
+    for marker in "$archive"/$series_pattern/.lost; do
+        if [ -e "$marker" ]; then mv "$marker" "${marker%/*}/lost"; fi
+    done
+    for marker in "$archive"/$series_pattern/.hole.*; do
+        at=$(stat -c %Y "$marker" 2>/dev/null) || continue
+        mv "$marker" "${marker%/*}/hole.${marker##*/.hole.}.$(name_of_time "$at")"
+    done
+}
 record_holes() { # SERIES: etcd keeps only five .snap files, so the evidence does not last.
     since=$(cat "$folder/.wal.good.$archiver" 2>/dev/null)
     find_holes "$member" "$wal" "${since:-0}" | while read -r holed at; do
-        touch -d "@$at" "$archive/$1/.hole.$holed"
+        touch "$archive/$1/hole.$holed.$(name_of_time "$at")"
     done
 }
 
+# The quorum is confirmed first, so that the holes and the writes before this time are among those that are found below.
+label=$(name_of_time "$(time_for_name)")
+has_quorum || label=$label-noquorum
+rename_old_markers
 if position=$(current_series); then
     prune "${position% *}" # first, because it may free the space that is needed
     record_holes "${position% *}"
@@ -147,7 +164,7 @@ while :; do
     find_series
     read -r segment identity <"$archive/$series/.next" || fail "cannot read $archive/$series/.next"
     [ "$segment" != "$open" ] || break
-    require_disk_space "$segment"
+    require_disk_space "$(stat -c %s "$wal/$segment" 2>/dev/null || echo 0)"
     # Identify the following segment before this one is opened and checked: then both are from the same history.
     set -- "$wal/$(printf %016x "$((0x${segment%-*} + 1))")"-$hex16.wal
     code=3
@@ -164,5 +181,12 @@ while :; do
     *) fail "cannot store $segment: $(echo "$reason" | head -n 1 | head -c 200)" ;;
     esac
 done
+remove_closed_pieces "$series" "$open"
+command exec 6<"$wal/$open" || fail "cannot read $wal/$open"
+is_same_segment /proc/self/fd/6 "$identity" || fail "$wal/$open was replaced meanwhile"
+store_piece "$series" "$open" "$label"
 write_status ".wal.good.$archiver" "$began" || exit 1
 write_status "$last" "$began good"
+{%- if upload %}
+systemctl start --no-block "orchestrator-upload-$cluster.service" 6<&- 8>&- || true # Otherwise its own timer follows.
+{%- endif %}

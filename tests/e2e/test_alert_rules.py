@@ -7,7 +7,9 @@ import pytest
 import yaml
 
 from harness.programs.debian import provide_promtool
+from orchestrator.core.backups.archiver import read_archiver
 from orchestrator.core.backups.schedule_status import MasterSchedule
+from orchestrator.core.backups.schedules import SCHEDULE_FORMAT
 from orchestrator.core.backups.secrets_status import SecretsStatus
 from orchestrator.core.report.backups.monitoring import prometheus_metrics
 from tests.unit.core.backups.sample_schedule import NOW_S, UPLOADED, VERIFIED, backup, master_schedule, status_of
@@ -19,6 +21,17 @@ OTHERS = (MasterSchedule("master-2", {}), MasterSchedule("master-3", {}))
 PERIOD_S = 300
 STEPS = NOW_S // PERIOD_S + 24
 """The series begin in 1970, and end two hours after the status."""
+
+
+def with_wal(schedule_format):
+    files = {
+        path: text.replace(f"format: {SCHEDULE_FORMAT}", f"format: {schedule_format}")
+        for path, text in ONE.files.items()
+    }
+    archiver = read_archiver(f"cluster prod-1\nclock {NOW_S}\ngood {NOW_S}\ntimer active")
+    return replace(ONE, files=files, archiver=archiver, upload=UPLOADED)
+
+
 CASES = {
     "the manual's first schedule": (status_of(ONE, *OTHERS), "fresh", set()),
     "uploads without secrets": (status_of(replace(ONE, upload=UPLOADED), *OTHERS), "fresh", set()),
@@ -37,6 +50,8 @@ CASES = {
         "fresh",
         {"VerifyFailed", "NeedsAttention"},
     ),
+    "lagging pieces": (status_of(with_wal(SCHEDULE_FORMAT), *OTHERS), "fresh", {"UploadLags"}),
+    "a schedule from before pieces": (status_of(with_wal(6), *OTHERS), "fresh", set()),
     "stale file": (status_of(ONE, *OTHERS), "stale", {"StatusStale"}),
     "unreadable file": (status_of(ONE, *OTHERS), "unreadable", {"StatusStale", "Unknown"}),
 }

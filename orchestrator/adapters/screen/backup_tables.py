@@ -14,6 +14,7 @@ from orchestrator.adapters.screen.layout import (
     table_width,
 )
 from orchestrator.adapters.screen.plan_tables import print_plan
+from orchestrator.core.backups.archive_choice import describe_archives
 from orchestrator.core.backups.foreign import describe_skipped
 from orchestrator.core.report.backups.results import BackupList, ScheduleChange, backup_rows, wal_lines
 from orchestrator.core.report.fleet import FleetResult, fleet_footer, fleet_rows
@@ -39,6 +40,8 @@ def print_backups(console: Console, listing: BackupList) -> None:
     if listing.coverages:
         for line in wal_lines(listing.coverages):
             print_text(console, printable(line))
+    if listing.secrets:
+        print_text(console, f"secrets: {printable(describe_archives(listing.secrets))}")
 
 
 def print_schedule_change(console: Console, change: ScheduleChange, verbose: int = 0) -> None:

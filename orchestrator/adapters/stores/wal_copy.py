@@ -14,9 +14,9 @@ from orchestrator.ports import ReadableDirectory
 
 
 async def list_wal_copy(
-    backups: ReadableDirectory, series: Collection[str] | None = None, archive: str = ARCHIVE_DIRECTORY
+    backups: ReadableDirectory, histories: Collection[str] | None = None, archive: str = ARCHIVE_DIRECTORY
 ) -> list[ListedFile]:
-    """Return the files in `wal/` beside the backups, of all series or of these. Their names are relative to `wal/`.
+    """Return the files in `wal/` beside the backups, of all histories or of these. The names are relative to `wal/`.
 
     A year has 200,000 pieces, so only those are listed whose segment has no closed file, or is the last closed one.
     Raises OrchestratorError.
@@ -45,6 +45,6 @@ async def list_wal_copy(
 
     directories = [*await directories_in(""), *await directories_in(PIECES_DIRECTORY)]
     names = {name for name in directories if re.fullmatch(SERIES_PATTERN, name)}
-    if series is not None:
-        names.intersection_update(series)
+    if histories is not None:
+        names = {name for name in names if name.rpartition("-")[0] in histories}
     return [*files for files in await map_concurrently(list_series, sorted(names))]

@@ -38,6 +38,7 @@ class StatusRequest:
     warn_after: str
     critical_after: str
     metrics_file: Path | None
+    place: str | None = None
 
 
 async def show_status(request: StatusRequest, session: Session) -> ScheduleStatus:

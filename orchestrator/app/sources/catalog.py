@@ -14,7 +14,7 @@ from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.adapters.stores.directory import find_other_writer, list_local_backups
 from orchestrator.adapters.stores.listing import describe_backups, list_cluster_files
 from orchestrator.adapters.stores.master import MasterDirectory, list_master_backups
-from orchestrator.adapters.stores.wal_archive import list_local_archive, list_master_archive
+from orchestrator.adapters.stores.wal_archive import list_copied_archive, list_master_archive
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
@@ -52,7 +52,7 @@ from orchestrator.core.backups.locations import (
 from orchestrator.core.backups.sample import group_by_cluster, next_to_read, take_sample
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
-from orchestrator.core.backups.wal_archive import WalCoverage, wal_coverages
+from orchestrator.core.backups.wal_archive import WalArchive, parse_archive
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
@@ -172,21 +172,14 @@ async def _sample_backups(
     return tuple(read[file] for file in sorted(read))
 
 
-async def wal_coverages_at(
-    location: Location, cluster: Cluster | None, backups: Sequence[StoredBackup]
-) -> dict[str, WalCoverage]:
-    """Return how far the directory's WAL archive continues each of its backups, by file name.
-
-    Only archives on a master or on the laptop are read. Raises OrchestratorError.
-    """
+async def wal_archive_at(location: Location, cluster: Cluster | None, backups: Sequence[StoredBackup]) -> WalArchive:
+    """Return the WAL archive beside these backups. Raises OrchestratorError."""
     if not any(backup.has_wal_base for backup in backups):
-        return {}
-    if isinstance(location, LocalLocation):
-        return wal_coverages(backups, list_local_archive(Path(location.path)))
+        return parse_archive(())
     if isinstance(location, HostLocation) and cluster:
-        remote = master_connection(location, cluster)
-        return wal_coverages(backups, await list_master_archive(remote, location.path, cluster.scripts))
-    return {}
+        return await list_master_archive(master_connection(location, cluster), location.path, cluster.scripts)
+    async with open_directory(location, cluster) as directory:
+        return await list_copied_archive(directory, backups)
 
 
 async def newest_backup_at(

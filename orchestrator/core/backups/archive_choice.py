@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from orchestrator.core.backups.catalog import SECRETS_SUFFIX, StoredBackup
 from orchestrator.core.backups.host_files import ArchiveMetadata, ScheduledArchiveMetadata
+from orchestrator.core.text import format_utc
 from orchestrator.core.times import parse_timestamp
 
 ALL_HOSTS = ""
@@ -47,6 +48,17 @@ def parse_archive_names(files: Iterable[str], cluster: str) -> list[ArchiveName]
         if match and (saved_s := parse_timestamp(match["time"])):
             names.append(ArchiveName(saved_s, match["host"] or ALL_HOSTS, file))
     return sorted(names)
+
+
+def newest_archives(files: Collection[str], clusters: Iterable[str]) -> list[ArchiveName]:
+    """Return the newest archive of each host of these clusters."""
+    newest = {(cluster, name.host): name for cluster in clusters for name in parse_archive_names(files, cluster)}
+    return [newest[key] for key in sorted(newest)]
+
+
+def describe_archives(names: Sequence[ArchiveName]) -> str:
+    hosts = [f"{name.host or 'all masters'} ({format_utc(int(name.saved_s))})" for name in names]
+    return f"archives of {', '.join(hosts)}" if hosts else "no archive of the masters' certificates and keys"
 
 
 def archives_around(names: Sequence[ArchiveName], host: str, at_s: float) -> list[ArchiveName]:

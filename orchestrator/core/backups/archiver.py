@@ -1,7 +1,7 @@
 """The state of the job that archives a master's WAL, and the periods that its backups can recover."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from orchestrator.core.backups.catalog import ScheduledBackupMetadata, StoredBackup
@@ -34,8 +34,8 @@ class WalStatus(Frozen):
     Attributes:
         windows: The periods that can be recovered from this master's backups, oldest first and the live one last.
         gaps: The gaps that follow any of this master's backups.
-        size_bytes: The size of the archived segments.
-        good_at_s: When the archiver last stored all closed segments, in seconds since 1970, or null if it never has.
+        size_bytes: The size of the archived segments and pieces.
+        good_at_s: When the archiver last stored all of the WAL, in seconds since 1970, or null if it never has.
         last: How the archiver's newest run ended: `good`, `failed REASON` or `skipped REASON`.
         failure: Why segments are not being archived, or an empty string if the archiver works.
     """
@@ -97,13 +97,20 @@ def _has_blocking_alarm(backup: StoredBackup) -> bool:
     return metadata.auth_enabled or "CORRUPT" in metadata.alarms
 
 
+def restorable_backups(
+    backups: Iterable[StoredBackup], facts: Mapping[str, HostFacts], latest_s: int
+) -> list[StoredBackup]:
+    """Return the good backups, except for those that a restore might refuse."""
+    past = (backup for backup in backups if backup.good and backup.taken_at_s <= latest_s)
+    readable = (backup for backup in past if not missing_keys(backup, facts.values()))
+    return [backup for backup in readable if not _has_blocking_alarm(backup)]
+
+
 def evaluate_archive(archiver: Archiver, host: str, listings: Listings, facts: Mapping[str, HostFacts]) -> WalStatus:
     """Return the status of a master's archive. No window begins with a backup that a restore might refuse."""
     values = archiver.values
     latest_s = to_int(values.get("clock", "")) + MAX_CLOCK_AHEAD_S
-    past = (backup for backup in own_backups(listings, host) if backup.taken_at_s <= latest_s)
-    readable = (backup for backup in past if not missing_keys(backup, facts.values()))
-    restorable = (backup for backup in readable if not _has_blocking_alarm(backup))
+    restorable = restorable_backups(own_backups(listings, host), facts, latest_s)
     windows, gaps = merge_coverages(wal_coverages(restorable, archiver.archive).values())
     last, good_at_s = printable(values.get("last", "").partition(" ")[2][:300]), to_int(values.get("good", ""), None)
     idle_s = to_int(values.get("clock", "")) - max(good_at_s or 0, to_int(values.get("installed", "")))

@@ -11,7 +11,7 @@ from enum import Enum, auto
 
 from orchestrator.core.backups.archiver import Archiver, read_archiver
 from orchestrator.core.backups.installed import read_format, read_settings
-from orchestrator.core.backups.schedules import SCHEDULE_FORMAT, ScheduleSettings
+from orchestrator.core.backups.schedules import PIECES_FORMAT, SCHEDULE_FORMAT, ScheduleSettings
 from orchestrator.core.backups.secrets_status import SecretsStatus, read_secrets_status
 from orchestrator.core.backups.uploads import UploadStatus, read_upload_status
 from orchestrator.core.inventory.values import is_host_path
@@ -78,6 +78,7 @@ class MasterSchedule:
         upload: The status of the uploads, or None if uploads are not configured.
         secrets: The status of its secrets archives, or None if it does not save its files.
         saved_paths: The files in its newest secrets archive.
+        uploaded: The metadata files, secrets archives and WAL for which its upload command has succeeded.
         unmounted: The mount points that are to hold the directory, but are not mounted, outermost first.
         deleted_for_room: How many backups its newest backup job has deleted before their time, to keep the disk free.
     """
@@ -99,7 +100,7 @@ class MasterSchedule:
     upload: UploadStatus | None = None
     secrets: SecretsStatus | None = None
     saved_paths: frozenset[str] = frozenset()
-    has_uploaded_backup: bool = False
+    uploaded: frozenset[str] = frozenset()
     unmounted: tuple[str, ...] = ()
     deleted_for_room: int = 0
 
@@ -112,6 +113,14 @@ class MasterSchedule:
     def takes_backups(self) -> bool:
         only_saves_files = self.secrets is not None and not self.directory
         return (self.has_jobs or self.last_s is not None) and not only_saves_files
+
+    @property
+    def has_uploaded_backup(self) -> bool:
+        return any(file.endswith(".json") for file in self.uploaded)
+
+    @property
+    def uploads_pieces(self) -> bool:
+        return bool(self.archiver and self.upload) and read_format(self.files) >= PIECES_FORMAT
 
     @property
     def outcome(self) -> JobOutcome:
@@ -163,7 +172,7 @@ def read_schedule(host: str, output: str) -> MasterSchedule:
         upload=read_upload_status(facts),
         secrets=read_secrets_status(facts),
         saved_paths=frozenset(facts.get("saved", "").splitlines()),
-        has_uploaded_backup=any(file.endswith(".json") for file in facts.get("uploaded", "").split()),
+        uploaded=frozenset(facts.get("uploaded", "").split()),
         unmounted=tuple(filter(is_host_path, facts.get("unmounted", "").splitlines())),
         deleted_for_room=to_int(facts.get("deleted_for_room", "").strip()),
     )

@@ -32,20 +32,21 @@ DEFAULT_KEEP = 28
 FREE_DISK_PERCENT = 15
 """Below this, kubelet evicts pods."""
 _DEFAULT_MASTER_COUNT = 2
-_UPLOAD_DELAY_S = 30  # after the archiver starts, which has usually finished by then
+_UPLOAD_DELAY_S = 30  # after the archiver starts, which also starts the uploader once it has finished
 _WEEKDAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _JOBS = ("backup", "verify", "wal", "secrets", "upload")
 _UNIT_SUFFIXES = ("timer", "service")
 _UNIT_TYPES = ("service", "target", "socket", "timer", "path", "mount", "automount", "swap", "slice")
 UNIT_TEMPLATE_PREFIX = "units/"
 """The directory of the schedule's templates."""
-SCHEDULE_FORMAT = 6
+SCHEDULE_FORMAT = 7
 """The newest format version of a schedule's files and status files. A script that states no version has version 1.
 
 Version 2 adds the WAL archiver, version 3 the uploader, and version 4 the secrets archives. In version 5, each master
 has its own records and retention, and the schedule records its masters, its mount point and the holes in the WAL.
-Version 6 stores its settings as JSON.
+Version 6 stores its settings as JSON. Version 7 archives the open segment in pieces, and uploads the archive's markers.
 """
+PIECES_FORMAT = 7
 SETTINGS_FILE = "schedule.json"
 """The key of the settings' copy in ``schedule_file_paths``. `installed.read_settings` explains that copy."""
 
@@ -62,7 +63,7 @@ class ScheduleSettings:
         on_failure: The systemd unit to start if a backup fails. It may be empty.
         encrypt_to: The public `age` keys for which backups are encrypted. If there are none, backups stay unencrypted.
         verify_s: The time between two verifications of a master's newest backup, or 0 for no verification.
-        wal: Whether the masters that take backups also archive etcd's closed WAL segments.
+        wal: Whether the masters that take backups also archive etcd's WAL.
         upload: The shell command that copies one file off the master, or an empty string.
         with_secrets: Whether every host of the control plane saves its configuration, certificates and keys.
     """

@@ -7,7 +7,8 @@ monitor needs, because a monitor has no key and a store may not keep modificatio
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import UTC, datetime
+
+from orchestrator.core.times import parse_timestamp
 
 PIECES_DIRECTORY = "pieces"
 """The pieces' directory in the archive. It gives them a prefix that a lifecycle rule can match."""
@@ -58,7 +59,7 @@ def parse_piece(name: str) -> Piece | None:
     match = _PIECE.fullmatch(name)
     if not match:
         return None
-    time_s = parse_time_in_name(match["time"])
+    time_s = parse_timestamp(match["time"])
     if time_s is None:
         return None
     return Piece(
@@ -68,18 +69,10 @@ def parse_piece(name: str) -> Piece | None:
         counter=int(match["counter"]),
         offset=int(match["offset"]),
         size_bytes=int(match["size"]),
-        time_s=time_s,
+        time_s=int(time_s),
         had_quorum=not match["no_quorum"],
         name=name,
     )
-
-
-def parse_time_in_name(text: str) -> int | None:
-    """Return the seconds since 1970 of a time such as `20300131t140000z`, or None if there is no such date."""
-    try:
-        return int(datetime.fromisoformat(text[:-1]).replace(tzinfo=UTC).timestamp())
-    except ValueError:
-        return None
 
 
 def unbroken_pieces(pieces: Iterable[Piece]) -> list[Piece]:

@@ -6,7 +6,7 @@ from orchestrator.core.backups.catalog import is_backup_of
 from orchestrator.core.backups.cluster_schedule import lacking_backups
 from orchestrator.core.backups.installed import read_format
 from orchestrator.core.backups.schedule_status import JobOutcome
-from orchestrator.core.backups.schedules import FREE_DISK_PERCENT
+from orchestrator.core.backups.schedules import FREE_DISK_PERCENT, PIECES_FORMAT
 from orchestrator.core.backups.upload_command import find_ignored_redirect, find_ignored_refusal
 from orchestrator.core.backups.wal_archive import describe_gap
 from orchestrator.core.monitor.problem import CHECK, Level, Problem, is_outdated, renew, run_jobs
@@ -147,6 +147,14 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
     elif settings.upload and _hosts_before_format(state, _STRICT_UPLOADS_FORMAT):
         what = "the schedule is from an older release, which may call the uploads complete although some have failed"
         yield Problem(Level.OK, "", what, renew(state))
+    elif settings.wal and _hosts_before_format(state, PIECES_FORMAT):
+        what = (
+            "the schedule is from an older release, which archives only closed WAL segments; "
+            "after renewing it, a copy lacks minutes instead of hours"
+        )
+        yield Problem(Level.OK, "", what, renew(state))
+    if not settings.upload:
+        yield Problem(Level.OK, "", "the schedule uploads nothing; unless you copy its directory, add --upload")
     if refusal := find_ignored_refusal(settings.upload):
         yield Problem(Level.WARNING, "", refusal)
     elif redirect := find_ignored_redirect(settings.upload):

@@ -4,15 +4,23 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from orchestrator.core.backups.archiver import WalStatus, evaluate_archive
-from orchestrator.core.backups.catalog import StoredBackup, cluster_uid, good_backups_of, newest_good_backup
+from orchestrator.core.backups.archiver import WalStatus, evaluate_archive, restorable_backups
+from orchestrator.core.backups.catalog import (
+    StoredBackup,
+    cluster_uid,
+    good_backups_of,
+    metadata_path_for,
+    newest_good_backup,
+)
 from orchestrator.core.backups.cluster_schedule import installed_settings
 from orchestrator.core.backups.recoverable import Listings, own_backups
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, VerificationStatus, age_at
 from orchestrator.core.backups.schedules import ScheduleSettings, backup_directory
 from orchestrator.core.backups.uploads import UploadStatus
+from orchestrator.core.backups.wal_archive import latest_recoverable_s, parse_archive, uploaded_archive
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
+from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
 from orchestrator.errors import OrchestratorError, suggest_command
 from orchestrator.frozen import Frozen
 
@@ -128,6 +136,35 @@ class BackupState:
     @cached_property
     def statuses(self) -> dict[str, BackupStatus]:
         return {host: self._status(schedule) for host, schedule in self.scheduled.items()}
+
+    @cached_property
+    def recoverable_until_s(self) -> int | None:
+        """The last moment that can be recovered as long as the masters' disks survive."""
+        times_s = []
+        for host in self.owned:
+            times_s += [int(backup.taken_at_s) for backup in self._restorable(host) if backup.has_quorum]
+        for status in self.statuses.values():
+            if status.wal:
+                times_s += [window.until_s for window in status.wal.windows]
+        return max(times_s, default=None)
+
+    @property
+    def uploads(self) -> bool:
+        return any(schedule.upload for schedule in self.scheduled.values())
+
+    @cached_property
+    def uploaded_until_s(self) -> int | None:
+        """The last moment that can be recovered from the files for which the upload command has succeeded."""
+        times_s = []
+        for host, schedule in self.scheduled.items():
+            restorable = self._restorable(host)
+            backups = [backup for backup in restorable if metadata_path_for(backup.file) in schedule.uploaded]
+            local = schedule.archiver.archive if schedule.archiver else parse_archive(())
+            times_s.append(latest_recoverable_s(backups, uploaded_archive(schedule.uploaded, local)))
+        return max(filter(None, times_s), default=None)
+
+    def _restorable(self, host: str) -> list[StoredBackup]:
+        return restorable_backups(self.good(host), self.facts, self.schedules[host].now_s + MAX_CLOCK_AHEAD_S)
 
     def _status(self, schedule: MasterSchedule) -> BackupStatus:
         host = schedule.host

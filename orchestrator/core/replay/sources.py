@@ -13,11 +13,12 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import override
 
-from orchestrator.core.backups.wal_pieces import Piece, parse_piece, parse_time_in_name
+from orchestrator.core.backups.wal_pieces import Piece, parse_piece
 from orchestrator.core.hosts.queries import decompress_output
 from orchestrator.core.inventory.values import is_host_path
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.text import to_int
+from orchestrator.core.times import parse_timestamp
 from orchestrator.etcd.members import ResponseError
 from orchestrator.etcd.wal import segment_position
 from orchestrator.etcd.wal_reader import WalOwner, read_last_position, read_owner
@@ -96,7 +97,7 @@ class WalSource:
     @property
     def history_began_s(self) -> int:
         """For an archive, when the archiver first saw its history; otherwise 0."""
-        return parse_time_in_name(self.history.partition("-")[2]) or 0
+        return int(parse_timestamp(self.history.partition("-")[2]) or 0)
 
     @property
     def newest_piece_s(self) -> int:

@@ -21,11 +21,11 @@ describe_uploader() ( # SCRIPT
         if [ -f "$record" ]; then echo "$kind $(head -n 1 "$record")"; fi
     done
 )
-uploaded_files() ( # SCRIPT: prints the metadata files and secrets archives that its command has uploaded.
+uploaded_files() ( # SCRIPT: prints the metadata, secrets archives and WAL that its command has uploaded.
     ledger=$(schedule_setting folder "$1")/.upload.done.$(schedule_setting uploader "$1")
     # Until a changed script has run, the list may be that of another destination.
     [ -z "$(find "$1" -newer "$ledger" 2>/dev/null)" ] || exit 0
-    grep -s -e '\.json$' -e '\.secrets\.tar\.age$' "$ledger"
+    grep -s -e '\.json$' -e '\.secrets\.tar\.age$' -e '^wal/' "$ledger"
 )
 describe_saver() ( # SCRIPT
     echo "unit orchestrator-secrets-$(schedule_setting cluster "$1")"

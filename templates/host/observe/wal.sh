@@ -9,6 +9,7 @@
 {% include "host/lib/facts/facts.sh" %}
 {% include "host/lib/data/hung_mounts.sh" %}
 {% include "host/lib/data/other_writer.sh" %}
+{% include "host/lib/etcd/wal_archive.sh" %}
 {% include "host/lib/kubernetes/mirrored_images.sh" %}
 quick_gzip() { # The default level takes several times as long.
     if command -v gzip >/dev/null; then gzip -c -1; else cat; fi
@@ -46,16 +47,38 @@ may_choose() { # PATH FILE...: reports PATH if not. etcd's own files, a run's an
     fact untrusted_times printf %s "$refused_times"
     return 1
 }
+own_directories=
+is_open_segment_here() ( # SERIES_DIRECTORY: succeeds if the segment itself is in a WAL that has been listed.
+    read -r segment identity <"$1/.next" || exit 1
+    IFS=$newline
+    set -f
+    for directory in $own_directories; do
+        if is_same_segment "$directory/$segment" "$identity"; then exit 0; fi
+    done
+    exit 1
+) 2>/dev/null
 number=0
 describe() { # KIND DIRECTORY
-    oldest='' last=''
-    for file in "$2"/*.wal "$2"/*.wal.gz "$2"/*.wal.gz.age; do
+    oldest='' last='' pieces=/dev/null
+    if [ "$1" != ARCHIVE ]; then
+        own_directories=$own_directories$2$newline
+    elif ! is_open_segment_here "$2"; then
+        pieces=${2%/*}/pieces/${2##*/}
+    fi
+    for file in "$2"/*.wal "$2"/*.wal.gz "$2"/*.wal.gz.age "$pieces"/*/*.gz*; do
         if [ -f "$file" ]; then oldest=${oldest:-$file} last=$file; fi
     done
     [ -n "$last" ] || return 0
-    may_choose "$2" "$2"/*.wal* || return 0
+    case $last in
+    "$pieces"/*) may_choose "$2" "$pieces"/*/*.gz* || return 0 ;;
+    esac
+    case $oldest in
+    "$2"/*) may_choose "$2" "$2"/*.wal* || return 0 ;;
+    esac
     echo "$1 $(stat -c %Y "$last") $2" | fact "wal_directory_$number"
-    for file in "$2"/*.wal*; do echo "${file##*/}"; done | fact "wal_files_$number"
+    for file in "$2"/*.wal* "$pieces"/*/*.gz*; do # A piece is named by its path in the archive.
+        case $file in "$2"/*) echo "${file##*/}" ;; "$pieces"/[0-9a-f]*) echo "${file#"${2%/*}"/}" ;; esac
+    done | fact "wal_files_$number"
     if [ "$1" != ARCHIVE ] && is_wanted "$last"; then
         stat -c %W "$oldest" | fact "wal_begun_$number"
         head -c 256 "$last" | base64 | fact "wal_head_$number"

@@ -33,6 +33,9 @@ class Master:
 
     host: FakeHost
     wal: Path
+    name: str = "master-1"
+    client_url: str = ""
+    """That of a real etcd, whose cluster then has two masters with a schedule."""
 
     @property
     def folder(self) -> Path:
@@ -43,15 +46,19 @@ class Master:
         paths = Paths(state=str(self.host.state), kublr=f"{self.host.programs}/kublr")
         hosts = tuple(host.model_copy(update={"paths": paths}) for host in inventory.hosts)
         wal_dir = "" if self.wal.parent == self.host.member else str(self.wal)
-        config = replace(masters["master-1"].member.config, member_path=str(self.host.member), wal_dir=wal_dir)
-        masters["master-1"] = builders.altered(masters["master-1"], config=config)
-        settings = ScheduleSettings(3600, 1, str(self.folder), encrypt_to=encrypt_to, wal=True, upload=upload)
+        config = replace(masters[self.name].member.config, member_path=str(self.host.member), wal_dir=wal_dir)
+        if self.client_url:
+            config = replace(config, client_url=self.client_url, peer_url=self.client_url, http_url="")
+        else:
+            self.host.program("curl", REJECTED)
+        masters[self.name] = builders.altered(masters[self.name], config=config)
+        count = 2 if self.client_url else 1
+        settings = ScheduleSettings(3600, count, str(self.folder), encrypt_to=encrypt_to, wal=True, upload=upload)
         inventory = inventory.model_copy(update={"hosts": hosts})
         files = render_schedule_files(inventory, masters, KUBLR, builders.scripts(), read_templates(), settings)
-        for path, text in files["master-1"].items():
-            if path.endswith(".sh"):
+        for path, text in files[self.name].items():
+            if path.endswith((".sh", ".json")):
                 Path(path).write_text(text)
-        self.host.program("curl", REJECTED)
         self.host.program("systemctl", '[ "$1" = is-active ]')
         (self.host.member / "snap").mkdir(parents=True, exist_ok=True)
         return self
@@ -76,6 +83,12 @@ class Master:
 
     def series(self) -> list[Path]:
         return sorted((self.folder / "wal").glob("[0-9]*"))
+
+    def pieces(self) -> list[Path]:
+        return sorted(self.folder.glob("wal/pieces/*/*/*"))
+
+    def piece_names(self) -> list[str]:
+        return [str(path.relative_to(self.folder)) for path in self.pieces()]
 
     def numbers(self) -> list[list[int]]:
         return [sorted(int(path.name[:16], 16) for path in series.glob("0*.wal.gz*")) for series in self.series()]

@@ -1,5 +1,6 @@
 """A timer has no Python, so some rules exist twice. The same generated input must give the same result in both."""
 
+import asyncio
 import random
 import subprocess
 from pathlib import Path
@@ -9,8 +10,8 @@ import yaml
 from jinja2 import DictLoader, Environment
 
 from harness.wal import segment_name
-from orchestrator.adapters.stores.directory import list_local_backups
-from orchestrator.adapters.stores.wal_archive import list_local_archive
+from orchestrator.adapters.stores.directory import LocalDirectory, list_local_backups
+from orchestrator.adapters.stores.wal_archive import list_copied_archive
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.retention import backups_to_remove
 from orchestrator.core.backups.wal_archive import parse_archive
@@ -111,11 +112,12 @@ def test_generated_archives_are_listed_alike(host: FakeHost) -> None:
         series.mkdir(parents=True)
         endings = (".gz", ".gz", ".gz.age", ".gz.part", "")
         names = [f"{segment_name(8 * history + number)}{chance.choice(endings)}" for number in range(5)]
-        for name in chance.sample([*names, ".next", ".lost", ".part.x"], 4):
+        for name in chance.sample([*names, ".next", ".lost", "lost", ".part.x"], 4):
             (series / name).write_text(chance.choice(("", f"{segment_name(8 * history + 6)} identity\n")))
+        write_backup(host.root, NOW_S - history, base=(series.name, segment_name(8 * history)))
     listed = parse_archive(host.look("observe/wal_archive.sh", folder=host.root).stdout.splitlines())
     assert listed.size_bytes
-    assert listed == list_local_archive(host.root)
+    assert listed == asyncio.run(list_copied_archive(LocalDirectory(host.root), list_local_backups(host.root)))
 
 
 def test_encryption_keys_are_named_alike(host: FakeHost, snapshot: Path) -> None:

@@ -56,7 +56,7 @@ def test_each_finished_file_is_uploaded_once_for_each_command(master: Master) ->
     shutil.copytree(series, series.with_name(f"000009{series.name[6:]}"))  # another cluster's
     for path in (series / ".part.x", series / f"{name(0)}.gz copy.wal.gz", Path(f"{new} copy.db")):
         path.write_text("x")
-    expected = [*files_of(new), f"wal/{series.name}/{name(0)}.gz", *files_of(old)]
+    expected = [*files_of(new), f"wal/{series.name}/{name(0)}.gz", *master.piece_names(), *files_of(old)]
     assert upload(master) == expected
     assert upload(master) == []
     master.install(upload=f"{STORE} 'a quoted word'")
@@ -104,7 +104,7 @@ def test_older_files_are_tried_in_two_runs_and_then_daily_but_the_newest_is_neve
     master.install(upload=f"{STORE} elsewhere").write(1)
     assert master.archive() == 0
     master.host.program("store", f"case $1 in *.db) exit 1 ;; esac; {COPY}")
-    assert upload(master, 1) == [newest.name, f"wal/{master.series()[0].name}/{name(0)}.gz"]
+    assert upload(master, 1) == [newest.name, f"wal/{master.series()[0].name}/{name(0)}.gz", *master.piece_names()]
     master.host.program("store", f'[ "$1" != {old.name} ] && {COPY}')
     assert [upload(master) for _ in range(3)] == [[*files_of(newest), old.name], [old.name], []]
     assert "2 older files failed" in status(master).summary
@@ -183,6 +183,8 @@ def test_copy_has_a_gap_only_if_a_closed_segment_is_missing(master: Master) -> N
     assert master.archive() == 0
     master.add_backup(0)
     upload(master)
+    assert listed_words() == {"unbroken"}
+    shutil.rmtree(copy / "wal")
     assert listed_words() == {"none"}
     master.write(1, 2, 3)
     assert master.archive() == 0

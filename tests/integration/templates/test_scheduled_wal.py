@@ -38,7 +38,9 @@ def test_closed_segments_are_copied_once_and_privately(master: Master) -> None:
     assert int(path.stat().st_mtime) == int((master.wal / name(9)).stat().st_mtime)
     assert {entry.stat().st_mode & 0o777 for entry in master.folder.rglob("*")} == {0o600, 0o700}
     assert (master.numbers(), tree(master.wal)) == ([[8, 9]], before)
-    assert master.archive("gzip() { return 1; }") == 0
+    inode = path.stat().st_ino
+    assert master.archive() == 0
+    assert path.stat().st_ino == inode
     master.purge(8, 9)
     master.write(11)
     assert master.archive() == 0
@@ -164,7 +166,8 @@ def test_ended_series_goes_with_its_last_backup(master: Master) -> None:
     master.write(0, 1, age_s=9 * DAY_S)
     assert master.archive() == 0
     old = master.add_backup(0, age_s=10 * DAY_S)
-    os.utime(master.series()[0] / ".next", (0, 0))
+    for record in (".next", ".piece"):
+        os.utime(master.series()[0] / record, (0, 0))
     master.wal.rename(master.host.root / "kept")
     master.write(0, 1, history="b")
     assert master.archive() == 0
@@ -174,6 +177,7 @@ def test_ended_series_goes_with_its_last_backup(master: Master) -> None:
     old.unlink()
     assert master.archive() == 0
     assert [series.name[:6] for series in master.series()] == ["000002"]
+    assert [series.name[:6] for series in (master.folder / "wal/pieces").iterdir()] == ["000002"]
 
 
 def test_encrypted_archive_never_holds_plaintext(master: Master, tmp_path: Path) -> None:
@@ -185,7 +189,8 @@ def test_encrypted_archive_never_holds_plaintext(master: Master, tmp_path: Path)
     assert master.status().failure.endswith(f"cannot store {name(0)}: age: no")
     assert master.archive() == 0
     path = master.series()[0] / f"{name(0)}.gz.age"
-    assert set(path.parent.iterdir()) == {path, path.parent / ".next"}
+    assert set(path.parent.iterdir()) == {path, path.parent / ".next", path.parent / ".piece"}
+    assert [piece.suffix for piece in master.pieces()] == [".age"]
     decrypted = subprocess.run(("age", "-d", "-i", key, path), capture_output=True, check=True).stdout
     assert gzip.decompress(decrypted) == (master.wal / name(0)).read_bytes()
 

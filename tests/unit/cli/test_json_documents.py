@@ -25,11 +25,13 @@ from orchestrator.core.model.finding import block
 from orchestrator.core.model.outcome import ActionRecord, ActionState
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.model.restored_state import VerifiedHash
+from orchestrator.core.monitor.problem import Level, Problem
 from orchestrator.core.objects.recovery import RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.rehearsal.api import ApiRehearsal
 from orchestrator.core.rehearsal.result import Rehearsal
 from orchestrator.core.replay.salvage_choice import SalvageLoss
 from orchestrator.core.replay.timeline import RevisionClock
+from orchestrator.core.report.backups.copy_status import CopyStatus
 from orchestrator.core.report.backups.rehearsal import rehearsal_json
 from orchestrator.core.report.backups.results import (
     BackupList,
@@ -118,6 +120,7 @@ SAMPLES: dict[str, BaseModel] = {
     "backup": BackupResult(
         "a.db", METADATA, ("b",), {}, ConsistencyResult(5, ("master-1",), {"master-2": "HashKV 1"}, ())
     ).document(),
+    "backup-copy-status": CopyStatus("/copy", 0, None, (Problem(Level.CRITICAL, "", "it is empty"),)).document(),
     "backup-facts": METADATA,
     "backup-list": BackupList("/backups", (describe_stored_backup("prod-1-20261122t031007z.db", 5, b""),)).document(),
     "backup-status": status_of(master_schedule(verification=VERIFIED), unread={"master-2": "timeout"}).document(),

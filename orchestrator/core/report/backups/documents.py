@@ -7,7 +7,7 @@ from pydantic import Field
 from orchestrator.core.backups.catalog import BackupMetadata
 from orchestrator.core.backups.host_files import StoredArchive
 from orchestrator.core.backups.rebuild_status import RebuildStatus
-from orchestrator.core.backups.wal_archive import WalCoverage
+from orchestrator.core.backups.wal_archive import WalCoverage, WalGap, WalWindow
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.monitor.state import BackupStatus
@@ -138,6 +138,7 @@ class BackupListDocument(Document):
         backups: The `.db` files in the directory itself or, if it has none, all backups that were found.
         other_backups: The remaining backups, which are in subdirectories or have other names.
         skipped: By path, why a file or directory is not listed. Beside backups, only those that may hold a snapshot.
+        secrets_archives: The newest archive of each host's certificates and keys.
     """
 
     kind: Literal["backup-list"] = "backup-list"
@@ -145,6 +146,7 @@ class BackupListDocument(Document):
     backups: tuple[ListedBackup, ...]
     other_backups: tuple[ListedBackup, ...] = ()
     skipped: dict[str, str] = Field(default_factory=dict)
+    secrets_archives: tuple[str, ...] = ()
 
 
 class ScheduleDocument(Document):
@@ -183,6 +185,9 @@ class BackupStatusDocument(Document):
         silent: The reason for each master whose status could not be read.
         verdict: The most severe level of ``problems``, or `ok`.
         latest: The backup that `--snapshot latest` chooses, or null if it refuses.
+        recoverable_until_s: The last moment that can be recovered while the masters' disks survive, in seconds since
+            1970, or null if there is none.
+        uploaded_until_s: The same for the files that were uploaded, which is all that is left if those disks are lost.
     """
 
     kind: Literal["backup-status"] = "backup-status"
@@ -191,4 +196,31 @@ class BackupStatusDocument(Document):
     rebuild: RebuildStatus | None = None
     verdict: str
     latest: str | None
+    recoverable_until_s: int | None = None
+    uploaded_until_s: int | None = None
+    problems: tuple[BackupProblem, ...]
+
+
+class CopyStatusDocument(Document):
+    """The status of the backups in one location, such as the off-site copy.
+
+    Attributes:
+        cluster: Null if the location has no good backup, or those of several clusters.
+        latest: The newest good backup, which is ``age_s`` old.
+        recoverable_until_s: The last moment that this copy can recover, in seconds since 1970.
+        windows: The periods that a backup and the WAL can recover, oldest first.
+        secrets_archives: The newest archive of each host's certificates and keys.
+        verdict: The most severe level of ``problems``, or `ok`.
+    """
+
+    kind: Literal["backup-copy-status"] = "backup-copy-status"
+    place: str
+    cluster: str | None
+    latest: str | None
+    age_s: int | None
+    recoverable_until_s: int | None
+    windows: tuple[WalWindow, ...]
+    gaps: tuple[WalGap, ...]
+    secrets_archives: tuple[str, ...]
+    verdict: str
     problems: tuple[BackupProblem, ...]

@@ -3,11 +3,13 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from orchestrator.core.backups.archive_choice import describe_archives
 from orchestrator.core.backups.schedule_status import JobOutcome
 from orchestrator.core.monitor.problem import Level
-from orchestrator.core.monitor.state import BackupStatus
+from orchestrator.core.monitor.state import BackupState, BackupStatus
+from orchestrator.core.report.backups.copy_status import CopyStatus
 from orchestrator.core.report.backups.status import ScheduleStatus, describe_problem
-from orchestrator.core.text import format_duration, format_utc
+from orchestrator.core.text import format_duration, format_utc, printable
 
 _Metric = tuple[str, str, Mapping[str, int]]
 """A metric's name, its help text, and its values by host. The host of a cluster's value is empty."""
@@ -38,23 +40,65 @@ def nagios_result(status: ScheduleStatus, *, warn_after_s: int, critical_after_s
         elif verdict.age_s > warn_after_s:
             level = max(level, Level.WARNING)
         texts.append(f"newest good backup is {format_duration(verdict.age_s)} old")
-        texts += _describe_jobs(list(status.state.statuses.values()))
+        texts += _describe_verification(list(status.state.statuses.values()))
+        texts += _describe_times(status.state)
         performance = f" | age={verdict.age_s}s;{warn_after_s};{critical_after_s}"
     problems = [describe_problem(problem) for problem in verdict.problems if problem.level]
     return NagiosResult.of(level, "; ".join((*problems, *texts)), performance)
 
 
-def _describe_jobs(master_statuses: Sequence[BackupStatus]) -> Iterator[str]:
-    """Describe the last verification, and the longest window that reaches a live WAL."""
+def _describe_verification(master_statuses: Sequence[BackupStatus]) -> Iterator[str]:
     verifications = [status.verification for status in master_statuses if status.verification]
     if verified := [verification.age_s for verification in verifications if verification.age_s is not None]:
         yield f"last verified {format_duration(min(verified))} ago"
-    archives = [status.wal for status in master_statuses if status.wal]
-    live = [window for wal in archives for window in wal.windows if window.is_live]
-    if longest := min(live, key=lambda window: window.from_s, default=None):
-        yield f"recoverable from {format_utc(longest.from_s)} to {format_utc(longest.until_s)}"
-    elif archives:
+
+
+def _describe_times(state: BackupState) -> Iterator[str]:
+    archives = [status.wal for status in state.statuses.values() if status.wal]
+    starts_s = [window.from_s for wal in archives for window in wal.windows if window.is_live]
+    if archives and not starts_s:
         yield "the live WAL does not continue any backup"
+    if state.recoverable_until_s:
+        since = f" from {format_utc(min(starts_s))}" if starts_s else ""
+        yield f"recoverable{since} to {format_utc(state.recoverable_until_s)} if the masters' disks survive"
+    if state.uploaded_until_s:
+        yield f"uploaded to {format_utc(state.uploaded_until_s)}"
+    else:
+        yield "no backup is known to be uploaded" if state.uploads else "the schedule uploads nothing"
+
+
+def copy_nagios_result(status: CopyStatus) -> NagiosResult:
+    texts = [describe_problem(problem) for problem in status.problems if problem.level]
+    copy = status.copy
+    if copy is None:
+        return NagiosResult.of(status.level, "; ".join(texts))
+    texts.append(f"the copy's newest good backup is {format_duration(copy.age_s)} old")
+    if copy.until_s:
+        texts.append(f"recoverable to {format_utc(copy.until_s)}")
+    texts.append(describe_archives(copy.secrets))
+    return NagiosResult.of(status.level, "; ".join(texts), f" | age={copy.age_s}s")
+
+
+def copy_metrics(status: CopyStatus) -> str:
+    """Their names differ from those of ``prometheus_metrics``, so that one collector can read both files."""
+    metrics: list[_Metric] = [
+        ("status", "The verdict on the copy: 0 OK, 1 warning, 2 critical, 3 unknown.", {"": status.level.code}),
+        ("checked_timestamp_seconds", "Time of this check.", {"": status.now_s}),
+    ]
+    if copy := status.copy:
+        taken_at_s = int(copy.latest.taken_at_s)
+        metrics += [
+            ("last_backup_timestamp_seconds", "Time of the copy's newest good backup.", {"": taken_at_s}),
+            ("recoverable_until_timestamp_seconds", "Last moment that the copy recovers.", {"": copy.until_s or 0}),
+            ("wal_gaps", "Number of gaps in the copy's WAL.", {"": len(status.wal[1])}),
+            ("secrets_archives", "Number of hosts with a secrets archive in the copy.", {"": len(copy.secrets)}),
+        ]
+    labels = f'cluster="{_escape(status.cluster or "")}",location="{_escape(status.place)}"'
+    return _format_metrics("etcd_backup_copy", labels, metrics)
+
+
+def _escape(label: str) -> str:
+    return printable(label).replace("\\", "\\\\").replace('"', '\\"')
 
 
 def prometheus_metrics(status: ScheduleStatus) -> str:
@@ -71,16 +115,30 @@ def prometheus_metrics(status: ScheduleStatus) -> str:
         *_verification_metrics(master_statuses),
         *_wal_metrics(master_statuses),
         *_upload_metrics(master_statuses),
+        *_time_metrics(state),
         *_cluster_metrics(status),
     )
+    return _format_metrics("etcd_backup", f'cluster="{state.inventory.cluster}"', metrics)
+
+
+def _format_metrics(prefix: str, labels: str, metrics: Sequence[_Metric]) -> str:
     lines = []
     for name, help_text, values in metrics:
-        metric = f"etcd_backup_{name}"
+        metric = f"{prefix}_{name}"
         lines += [f"# HELP {metric} {help_text}", f"# TYPE {metric} gauge"]
         for host, value in values.items():
             host_label = f',host="{host}"' if host else ""
-            lines.append(f'{metric}{{cluster="{state.inventory.cluster}"{host_label}}} {value}')
+            lines.append(f"{metric}{{{labels}{host_label}}} {value}")
     return "".join(f"{line}\n" for line in lines)
+
+
+def _time_metrics(state: BackupState) -> Iterator[_Metric]:
+    on_masters = {"": state.recoverable_until_s or 0}
+    yield "recoverable_until_timestamp_seconds", "Last moment that the masters' disks recover, or 0.", on_masters
+    uploaded = {"": state.uploaded_until_s or 0} if state.uploads else {}
+    yield "uploaded_until_timestamp_seconds", "Last moment that the uploaded files recover, or 0.", uploaded
+    has_pieces = any(schedule.uploads_pieces for schedule in state.scheduled.values())
+    yield "uploads_pieces", "Whether the schedule uploads the open WAL segment.", {"": int(has_pieces)}
 
 
 def _cluster_metrics(status: ScheduleStatus) -> Iterator[_Metric]:

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import override
 
+from orchestrator.core.backups.archive_choice import ArchiveName
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup
 from orchestrator.core.backups.consistency import ConsistencyResult
 from orchestrator.core.backups.foreign import Skipped, promising
@@ -245,6 +246,7 @@ class BackupList(Result):
     coverages: Mapping[str, WalCoverage] = field(default_factory=dict)
     other_backups: Sequence[StoredBackup] = ()
     skipped: Sequence[Skipped] = ()
+    secrets: Sequence[ArchiveName] = ()
 
     @property
     def notable_skips(self) -> Sequence[Skipped]:
@@ -259,6 +261,7 @@ class BackupList(Result):
             backups=entries,
             other_backups=tuple(_backup_entry(backup, None) for backup in self.other_backups),
             skipped={skip.name: skip.reason for skip in self.notable_skips},
+            secrets_archives=tuple(archive.file for archive in self.secrets),
         )
 
 
@@ -348,7 +351,7 @@ def wal_lines(coverages: Mapping[str, WalCoverage]) -> tuple[str, ...]:
     """Return a line for each period that can be recovered from these backups, and for each gap in their WAL."""
     windows, gaps = merge_coverages(coverages.values())
     texts = (*map(describe_window, windows), *map(describe_gap, gaps))
-    return tuple(f"WAL: {text}" for text in texts or ("no archived segment continues these backups",))
+    return tuple(f"WAL: {text}" for text in texts or ("no archived WAL continues these backups",))
 
 
 def _row(backup: StoredBackup) -> tuple[str, ...]:

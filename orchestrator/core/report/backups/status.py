@@ -1,6 +1,6 @@
 """The result of `backup status`. ``monitoring`` formats it for Nagios and Prometheus."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import override
 
@@ -10,12 +10,43 @@ from orchestrator.core.monitor.state import BackupState, BackupStatus
 from orchestrator.core.monitor.verdict import BackupVerdict
 from orchestrator.core.report.backups.documents import BackupProblem, BackupStatusDocument
 from orchestrator.core.report.output import Lines, Suggesting, Summary
-from orchestrator.core.text import ShellLine, format_duration, format_size, printable
+from orchestrator.core.text import ShellLine, format_duration, format_size, format_utc, printable
 from orchestrator.errors import OrchestratorError, RefusedError
 
 
 @dataclass(frozen=True)
-class ScheduleStatus(Summary, Suggesting):
+class MonitorResult(Summary, Suggesting):
+    """What both forms of `backup status` share. Their problems begin with the most severe."""
+
+    def problem_lines(self, problems: Sequence[Problem]) -> Iterator[tuple[str, str]]:
+        level = problems[0].level if problems else Level.OK
+        commands = [self._command(problem) for problem in problems]
+        first = next(filter(None, commands), None) if level else None
+        for problem, command in reversed(list(zip(problems, commands, strict=True))):
+            yield problem.level.name.lower() if problem.level else "note", describe_problem(problem)
+            if command and command != first:
+                yield "", ShellLine(command)
+        yield "status", level.name
+        if first:
+            yield "next", first
+
+    def problem_entries(self, problems: Sequence[Problem]) -> tuple[BackupProblem, ...]:
+        return tuple(
+            BackupProblem(
+                level=problem.level.name.lower(),
+                host=problem.host,
+                what=printable(problem.what),
+                next=self._command(problem),
+            )
+            for problem in problems
+        )
+
+    def _command(self, problem: Problem) -> str:
+        return " && ".join(map(self.render, problem.steps))
+
+
+@dataclass(frozen=True)
+class ScheduleStatus(MonitorResult):
     state: BackupState
     verdict: BackupVerdict
     rebuild: RebuildStatus
@@ -35,39 +66,30 @@ class ScheduleStatus(Summary, Suggesting):
             lines.append(("rebuild", self.rebuild.summary))
         if self.verdict.latest:
             lines.append(("latest", self.verdict.latest))
-        problems = self.verdict.problems
-        commands = [self._command(problem) for problem in problems]
-        first = next(filter(None, commands), None) if self.verdict.level else None
-        for problem, command in reversed(list(zip(problems, commands, strict=True))):
-            lines.append((problem.level.name.lower() if problem.level else "note", describe_problem(problem)))
-            if command and command != first:
-                lines.append(("", ShellLine(command)))
-        lines.append(("status", self.verdict.level.name))
-        if first:
-            lines.append(("next", first))
-        return tuple(lines)
+        lines += self._time_lines()
+        return (*lines, *self.problem_lines(self.verdict.problems))
 
-    def _command(self, problem: Problem) -> str:
-        return " && ".join(map(self.render, problem.steps))
+    def _time_lines(self) -> Iterator[tuple[str, str]]:
+        state = self.state
+        if state.recoverable_until_s:
+            yield "recoverable", f"to {format_utc(state.recoverable_until_s)}, if the masters' disks survive"
+        if state.uploaded_until_s:
+            ago = format_duration(max(0, int(state.now_s) - state.uploaded_until_s))
+            yield "uploaded", f"to {format_utc(state.uploaded_until_s)}, {ago} ago; losing all masters loses the rest"
+        elif state.uploads:
+            yield "uploaded", "none of these backups is known to be uploaded"
 
     @override
     def document(self) -> BackupStatusDocument:
-        problems = (
-            BackupProblem(
-                level=problem.level.name.lower(),
-                host=problem.host,
-                what=printable(problem.what),
-                next=self._command(problem),
-            )
-            for problem in self.verdict.problems
-        )
         return BackupStatusDocument(
             masters=tuple(self.state.statuses.values()),
             silent=dict(self.state.unread),
             rebuild=self.rebuild,
             verdict=self.verdict.level.name.lower(),
             latest=self.verdict.latest,
-            problems=tuple(problems),
+            recoverable_until_s=self.state.recoverable_until_s,
+            uploaded_until_s=self.state.uploaded_until_s,
+            problems=self.problem_entries(self.verdict.problems),
         )
 
 

@@ -88,13 +88,14 @@ recorded_bases() ( # FOLDER: prints each good backup's name and series, and the 
         }'
 )
 
-list_archive() ( # FOLDER: prints the archived segments, where each series ends, and the live segments that continue one.
+list_archive() ( # FOLDER: prints the segments and pieces, where each series ends, and the live segments that continue one.
     cd "$1/wal" 2>/dev/null || exit 0
     for series in $series_pattern; do
         stat -c 'segment %n %Y %s' "$series"/$segment_pattern.gz* 2>/dev/null
         if [ -f "$series/.next" ] && read -r segment _ <"$series/.next"; then echo "next $series/$segment"; fi
-        stat -c 'hole %n %Y' "$series"/.hole.* 2>/dev/null
-        if [ -e "$series/.lost" ]; then echo "lost $series"; fi
+        stat -c 'piece %n %s' "pieces/$series"/*/*.gz* 2>/dev/null
+        stat -c 'hole %n %Y' "$series"/hole.* "$series"/.hole.* 2>/dev/null # Before format 7, markers began with a dot.
+        if [ -e "$series/lost" ] || [ -e "$series/.lost" ]; then echo "lost $series"; fi
     done
     for current in .current.*; do
         [ -f "$current" ] || continue

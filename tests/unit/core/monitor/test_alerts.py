@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 import yaml
 
-from orchestrator.core.report.backups.monitoring import prometheus_metrics
+from orchestrator.core.report.backups.copy_status import CopyStatus
+from orchestrator.core.report.backups.monitoring import copy_metrics, prometheus_metrics
 from tests.unit.core.backups.sample_schedule import UPLOADED, VERIFIED, master_schedule, status_of
 from tools.docs.markdown import ROOT, read
 
@@ -20,6 +21,7 @@ QUERIES = [rule["expr"] for rule in ALERTS] + [
 ]
 QUERIES += [variable["query"] for variable in DASHBOARD["templating"]["list"] if variable["type"] == "query"]
 METRICS = prometheus_metrics(status_of(master_schedule(verification=VERIFIED, upload=UPLOADED)))
+METRICS += copy_metrics(CopyStatus("copy", 0, None, ()))
 
 
 def test_queries_use_exactly_the_exported_metrics() -> None:

@@ -42,7 +42,7 @@ OLDER = {
     if not path.endswith(".json")
 }
 OLDER_UPLOADS = {
-    path: text.replace("# format: 6", "# format: 5")
+    path: text.replace("# format: 7", "# format: 5")
     for path, text in schedule_files(replace(ON_ONE, upload="store $NAME"))["master-1"].items()
 }
 NEXT_YEAR = NOW_S + 365 * 24 * HOUR
@@ -233,7 +233,7 @@ def test_every_format_prints_the_verdict(schedules, changes, verdict, words, com
         assert words in str(status.lines())
         assert command in document.problems[0].next
     if command == CHECK:
-        assert {problem.next for problem in document.problems} == {f"{CHECK} -i c.yml"}
+        assert {problem.next for problem in document.problems} - {""} == {f"{CHECK} -i c.yml"}
 
 
 @pytest.mark.parametrize(("age_s", "code"), [(HOUR, 0), (3 * HOUR, 1), (5 * HOUR, 2)])
@@ -243,7 +243,8 @@ def test_nagios_adds_the_age_of_the_backup_that_latest_chooses(age_s, code):
     assert bool(limited.error) == (code == 2)
     result = nagios(status)
     assert result.code == code
-    assert result.line.endswith(f"newest good backup is {age_s // HOUR}h old | age={age_s}s;7200;14400")
+    assert f" - newest good backup is {age_s // HOUR}h old; " in result.line
+    assert result.line.endswith(f" | age={age_s}s;7200;14400")
 
 
 @pytest.mark.parametrize(
@@ -281,7 +282,8 @@ def test_renewal_has_the_installed_options(seed):
     files = schedule_files(settings)[f"master-{settings.master_count}"]
     assert read_settings(files) == settings
     assert read_settings({path: text for path, text in files.items() if path.endswith(".json")}) == settings
-    (problem,) = status_of(master_schedule(files=files, active=False)).document().problems[-1:]
+    problems = status_of(master_schedule(files=files, active=False)).document().problems
+    (problem,) = (problem for problem in problems if problem.what == "a timer is not running")
     assert {settings.upload, *keys} - {""} <= set(shlex.split(problem.next))
     assert ("--unencrypted" in problem.next) == settings.uploads_plaintext
 
