@@ -137,12 +137,14 @@ async def _add_live_objects(
         evidence = replace(forecast_input.evidence, lacks_room=isinstance(error, NoRoomForDatabaseError))
         evidence = evidence.missing(str(error))
     else:
+        # A salvage and a replay list the writes that they may lack among their losses.
+        remark = None if checked.source.salvage_losses or live is scan.outlines else lag
         is_from_member = live.has_base_of(scan.outlines)
         if not is_from_member:  # the copy of the snapshot may need the room of the downloaded database
             live = live.without_file(scan.outlines, release_mapped_pages)
             await asyncio.sleep(0)  # until now, the event loop refers to the download's result
         evidence = replace(forecast_input.evidence, is_from_member=is_from_member)
-        evidence = evidence.current(live) if lag is None else evidence.lagging(live, lag)
+        evidence = evidence.current(live) if lag is None else evidence.lagging(live, remark)
         if _needs_keys(scan, live):
             found = await collect_master_keys(cluster, avoids_sudo_log=True)  # the plan can do without them
             if found.keys:

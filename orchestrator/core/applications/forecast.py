@@ -16,6 +16,7 @@ from orchestrator.core.applications.forecast_input import ForecastInput, Harm
 from orchestrator.core.applications.gaps import describe_gaps, lacking_keys
 from orchestrator.core.applications.jobs import job_harms
 from orchestrator.core.applications.nodes import (
+    UNLISTED_WORKER,
     UNSEEN_WORKERS,
     node_harms,
     stranded_pod_harms,
@@ -370,15 +371,21 @@ def _nodes_by_reason(forecast_input: ForecastInput, silent_nodes: Sequence[str])
 
 
 def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Sequence[str]) -> Iterator[str]:
+    evidence = forecast_input.evidence
+    if forecast_input.live is None:
+        # After the loss of the masters, all of this has one cause.
+        gone = [node for node in silent_nodes if node in forecast_input.masters or node in forecast_input.lost_nodes]
+        silent_nodes = [node for node in silent_nodes if node not in gone]
+        subject = "changes that are not visible in the running pods"
+        if gone:
+            subject = f"what runs on {join_names(gone)}, and {subject}"
+        yield f"unknown: {subject}, because {evidence.reason}; {UNLISTED_WORKER}"
+    elif evidence.reason:
+        yield f"unknown: the latest changes, because {evidence.reason}"
     for reason, nodes in _nodes_by_reason(forecast_input, silent_nodes).items():
         yield f"unknown: what runs on {join_names(nodes)} ({reason})"
     if unwatched := unwatched_stateful_sets(forecast_input, groups):
         yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
-    if forecast_input.live is None:
-        yield f"unknown: changes that are not visible in the running pods, because {forecast_input.evidence.reason}"
-        yield UNSEEN_WORKERS
-    elif not forecast_input.evidence.has_last_writes:
-        yield f"unknown: the latest changes, because {forecast_input.evidence.reason}"
     if count := forecast_input.unread_changed_pods:
         yield f"unknown: whether a resize will be reverted in {pluralize(count, 'changed pod')} (too slow to read)"
     if unreadable := _describe_unreadable(forecast_input):

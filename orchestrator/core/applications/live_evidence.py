@@ -40,7 +40,7 @@ class LiveEvidence:
 
     Attributes:
         objects: Newer pods may be missing: the hosts report those.
-        reason: Why the objects are not current, for people. No decision depends on it.
+        reason: Why the objects are not current, for people, unless the plan's losses say so. No decision depends on it.
         is_from_member: Whether the run can read the newer Nodes and PVs again, from the same member.
         lacks_room: Whether the objects are missing only because the laptop has no room for etcd's database.
         may_be_restored: Whether an earlier restore may have replaced the live data since the snapshot.
@@ -58,7 +58,7 @@ class LiveEvidence:
     def current(self, objects: OutlineStore) -> Self:
         return replace(self, objects=objects, freshness=Freshness.CURRENT, reason=None)
 
-    def lagging(self, objects: OutlineStore, reason: str) -> Self:
+    def lagging(self, objects: OutlineStore, reason: str | None) -> Self:
         return replace(self, objects=objects, freshness=Freshness.LAGGING, reason=reason)
 
     def outdated(self, reason: str) -> Self:

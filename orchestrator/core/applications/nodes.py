@@ -11,10 +11,8 @@ from orchestrator.core.model.applications import EffectReason, WriteKind
 from orchestrator.core.text import join_names
 from orchestrator.kubernetes.outlines import Outline
 
-UNSEEN_WORKERS = (
-    "unknown: whether workers have joined since the snapshot; "
-    "any that the inventory lacks stays outside the cluster until you restart its kubelet"
-)
+UNLISTED_WORKER = "a newer worker that the inventory lacks stays outside the cluster until you restart its kubelet"
+UNSEEN_WORKERS = f"unknown: whether workers have joined since the snapshot; {UNLISTED_WORKER}"
 _AUTOMATIC_TAINTS = (
     "node.kubernetes.io/not-ready",
     "node.kubernetes.io/unreachable",

@@ -225,10 +225,20 @@ def test_what_cannot_be_read_is_unknown_and_not_missing():
 
     assert forecast.known_by_node is None
     assert forecast.applications.effects == ()
-    silent, no_live_data, _, unreadable = forecast.applications.unknown
+    no_live_data, silent, unreadable = forecast.applications.unknown
     assert "what runs on w1" in silent
     assert "etcd is gone" in no_live_data
     assert "1 PersistentVolumeClaim object, 1 Pod object" in unreadable
+
+
+def test_a_rebuild_says_once_what_the_lost_masters_leave_unknown():
+    nodes = [stored("Node", name) for name in ("m1", "m2", "w1")]
+    given = forecast_input(nodes, None, [], masters=["m1"], lost_nodes=["m2"], live_note="no master has data")
+
+    (unknown,) = forecast_applications(given).applications.unknown
+
+    assert unknown.startswith("unknown: what runs on m1, m2, and changes that are not visible")
+    assert "no master has data" in unknown
 
 
 def test_a_node_whose_pods_are_unknown_is_listed_with_its_own_reason():

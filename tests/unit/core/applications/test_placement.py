@@ -8,7 +8,7 @@ from orchestrator.core.applications.carried import carried_keys, pack_carried, u
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.later_placement import later_nodes, later_pods, lost_ranges
-from orchestrator.core.applications.nodes import UNSEEN_WORKERS
+from orchestrator.core.applications.nodes import UNLISTED_WORKER, UNSEEN_WORKERS
 from orchestrator.core.applications.scope import CORRECTIONS
 from orchestrator.core.model.applications import EffectKind
 from orchestrator.core.model.cost import Cost
@@ -450,7 +450,7 @@ def test_without_live_objects_a_vanished_pod_may_be_on_an_unknown_worker():
 
     forecast, _ = restore(objects, None, pods_by_node={"w1": []}, listed_nodes=["w1"])
 
-    assert UNSEEN_WORKERS in forecast.applications.unknown
+    assert forecast.applications.unknown[0].endswith(UNLISTED_WORKER)
     assert forecast.applications.may_lack_workers
     assert EffectKind.RUNS_TWICE in kinds(forecast)
 
