@@ -7,7 +7,8 @@ from typing import override
 from orchestrator.core.backups.cluster_schedule import MissingSchedule
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.health.waiting import fenced_databases
-from orchestrator.core.inventory.declared import Restart
+from orchestrator.core.inventory.declared import Restart, Sudo
+from orchestrator.core.inventory.host_commands import line_on_host
 from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.leaders.wording import first_release_step
 from orchestrator.core.model.call import Script
@@ -158,6 +159,7 @@ class CompletedRun(Summary, Suggesting):
         if self.next_backup:
             lines += (("WAL archive", "no moment from here on can be recovered until the next backup; to take one:"),)
             lines += (("", ShellLine(self.render(self.next_backup))),)
+        lines += _kubeconfig_lines(self.plan, self.kubectl)
         if missing := self.missing_schedule:
             lines += (("backups", f"{missing.description}; to install it:"), ("", ShellLine(self.render(missing.step))))
         if self.error and self.error.next_step:  # the error follows, with its own `next:` line
@@ -305,6 +307,21 @@ class CompletedRun(Summary, Suggesting):
                 for text, command in release_lines(plan, self.kubectl, self.health)
             ),
         )
+
+
+def _kubeconfig_lines(plan: Plan, kubectl: KubectlCommand) -> Lines:
+    """Whatever has destroyed the masters may have destroyed the operator's kubeconfig too."""
+    if plan.kind is not PlanKind.RESTORE or not plan.rebuilt_hosts:
+        return ()
+    inventory = kubectl.inventory or plan.inventory
+    master = inventory.host(kubectl.master) if kubectl.master else inventory.masters[0]
+    path = master.admin_kubeconfig or master.paths.kubeconfig
+    # The file cannot travel through the terminal that sudo needs.
+    if kubectl.asks_password or master.sudo is Sudo.PASSWORD:
+        return (("kubeconfig", f"if you have none, copy {path} from {master.name}"),)
+    reading = line_on_host(master.name, shell_line(("cat", path)), inventory)
+    saving = f"(umask 077 && set -C && {reading} >{inventory.cluster}.kubeconfig)"
+    return (("kubeconfig", "if you have none, this saves one:"), ("", ShellLine(saving)))
 
 
 def _missed_host_lines(result: RunResult) -> Lines:
