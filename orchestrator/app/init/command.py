@@ -74,6 +74,7 @@ class InitRequest:
 
 
 async def init(request: InitRequest, session: Session) -> InitResult:
+    name = request.name
     if request.described:
         try:
             draft, unknown = await draft_from_file(request.described, request.name, request.groups)
@@ -87,10 +88,10 @@ async def init(request: InitRequest, session: Session) -> InitResult:
     else:
         login = parse_login(request.master)
         backup = await read_topology(request.snapshot, session) if request.snapshot else None
-        found = await discover_cluster(login, request.key_path, request.name, backup, session)
-    draft = apply_options(
-        found.draft, request.out, name=request.name, distribution=request.distribution, key=request.key_path
-    )
+        if backup and backup.cluster and not name:  # only under that name are its backups and archives found
+            name = backup.cluster
+        found = await discover_cluster(login, request.key_path, name, backup, session)
+    draft = apply_options(found.draft, request.out, name=name, distribution=request.distribution, key=request.key_path)
     write_inventory(draft, request.out)
     snapshot = request.snapshot.typed if request.snapshot and found.is_reinstalled else None
     return InitResult(str(request.out), draft, found.unreachable, found.unknown, snapshot)

@@ -1,6 +1,7 @@
 """The `init` command: discover a cluster through one of its masters, and draft its inventory."""
 
 import asyncio
+import posixpath
 import sys
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
@@ -17,8 +18,10 @@ from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import ask
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.backups.catalog import cluster_of_backup
 from orchestrator.core.hosts.bare import stray_data_query
 from orchestrator.core.hosts.discovery import (
+    DiscoveredHosts,
     Members,
     awaits_first_quorum,
     discover_hosts,
@@ -29,6 +32,7 @@ from orchestrator.core.hosts.discovery import (
     unstarted_member_notes,
 )
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.kubelet import node_name
 from orchestrator.core.inventory.draft import (
     Draft,
     DraftHost,
@@ -59,10 +63,11 @@ _SINGLE_MASTER_HINT = (
 
 @dataclass(frozen=True, slots=True)
 class SnapshotTopology:
-    """The etcd members and Kubernetes Nodes that a snapshot records."""
+    """The etcd members and Kubernetes Nodes that a snapshot records, and the cluster's name if it is our backup."""
 
     members: Members
     nodes: tuple[Node, ...]
+    cluster: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +89,8 @@ async def read_topology(snapshot: SnapshotRequest, session: Session) -> Snapshot
     """Read the members and Nodes from a local or remote snapshot. Raises OrchestratorError."""
     source = await load_snapshot(snapshot, session)
     session.reporter.note(f"reading {source.address}")
-    return _read_file(source.path)
+    name = cluster_of_backup(posixpath.basename(source.address), source.metadata) if source.metadata else None
+    return replace(_read_file(source.path), cluster=name)
 
 
 def _read_file(path: Path) -> SnapshotTopology:
@@ -115,8 +121,11 @@ async def discover_cluster(
         hosts = discover_hosts(facts, login.address, members, topology.nodes, is_empty=is_reinstalled)
     unknown += unstarted_member_notes(members) + moved_master_notes(facts)
     if is_reinstalled:
-        _require_recorded_master(first, hosts.masters, members)
-        unknown += ("whether the other hosts still have the snapshot's addresses: correct any that have changed",)
+        if members and [master.address for master in hosts.masters].count(login.address) == 1:
+            unknown += ("whether the other hosts still have the snapshot's addresses: correct any that have changed",)
+        else:
+            unknown += _new_master_notes(facts, hosts)
+            hosts = _with_new_master(facts, login.address, hosts)
         seed = replace(seed, guess=f"{facts.host} has no etcd")
     confirmed_key = seed.masters[0].host_key
     masters = tuple(
@@ -212,15 +221,29 @@ async def _is_empty(cluster: Cluster, facts: HostFacts) -> bool:
     return facts.member.config is None and not any(await _find_remains(cluster))
 
 
-def _require_recorded_master(host: DraftHost, masters: tuple[DraftHost, ...], members: Members) -> None:
-    """Only its name or address ties an empty machine to the snapshot, which may be another cluster's."""
-    if not members or [master.address for master in masters].count(host.address) != 1:
-        recorded = printable(join_names([f"{name} at {' '.join(urls)}" for name, urls in members.items()]))
+def _with_new_master(facts: HostFacts, address: str, recorded: DiscoveredHosts) -> DiscoveredHosts:
+    """Put an empty machine in place of the snapshot's masters. Raises RefusedError if it is a worker."""
+    name = to_valid_name(node_name(facts.machine.hostname) or address)
+    if facts.kubelet.certified_name or any(worker.name == name for worker in recorded.workers):
+        masters = printable(join_names([f"{master.name} at {master.address}" for master in recorded.masters]))
         raise RefusedError(
-            f"{host.name} has no etcd, and its name and address do not identify one of the snapshot's masters "
-            f"({recorded or 'none'}): use one of those, or this cluster's snapshot\n"
-            "  to rebuild on other machines, list them and the workers in an Ansible inventory, and use `init --from`"
+            f"{facts.host} has no etcd, and is a worker: use a new, empty machine, "
+            f"or one of the snapshot's masters ({masters or 'none'})"
         )
+    own = {address, *facts.machine.own_addresses}  # a lost worker's address may have been reused
+    workers = tuple(worker for worker in recorded.workers if worker.address not in own)
+    return replace(recorded, masters=(DraftHost(name, address),), workers=workers)
+
+
+def _new_master_notes(facts: HostFacts, recorded: DiscoveredHosts) -> tuple[str, ...]:
+    masters = printable(join_names([master.name for master in recorded.masters])) or "not recorded"
+    notes = [f"whether this is the right cluster: nothing on {facts.host} confirms it; its masters were {masters}"]
+    if len(recorded.masters) > 1:
+        notes.append(
+            "the other new masters: add a line `NAME: {address: ADDRESS}` for each, below this one in the inventory; "
+            "or rebuild only this one, and `join` them later"
+        )
+    return tuple(notes)
 
 
 async def _find_remains(cluster: Cluster) -> tuple[list[str], list[str]]:

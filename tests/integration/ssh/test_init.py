@@ -91,10 +91,15 @@ async def test_reinstalled_master_gets_the_snapshots_hosts(hosts, monkeypatch):
     assert [host.name for host in load_inventory(Path("shop.yml")).hosts] == ["master-1", "worker-1"]
 
 
-@pytest.mark.parametrize("hostname", ["worker-1", "staging-1"])
-async def test_another_empty_machine_is_not_taken_for_a_master(hosts, monkeypatch, hostname):
-    with pytest.raises(RefusedError, match="master-1 at"):
-        await init_empty_machine(hosts, monkeypatch, hostname)
+async def test_new_machine_takes_the_place_of_the_snapshots_masters(hosts, monkeypatch):
+    result = await init_empty_machine(hosts, monkeypatch, "alder")
+    assert "nothing on new confirms it; its masters were master-1" in result.unknown[0]
+    assert [host.name for host in load_inventory(Path("shop.yml")).hosts] == ["alder", "worker-1"]
+
+
+async def test_worker_is_not_taken_for_a_new_master(hosts, monkeypatch):
+    with pytest.raises(RefusedError, match=r"is a worker.*master-1 at"):
+        await init_empty_machine(hosts, monkeypatch, "worker-1")
     assert not Path("shop.yml").exists()
 
 
