@@ -2,7 +2,7 @@
 
 import asyncio
 import posixpath
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from copy import replace
 from dataclasses import dataclass
@@ -93,6 +93,7 @@ class TrialReplay:
     time_s: float
     stop_reason: str
     used: Sequence[WalSource]
+    unrelated: Collection[WalSource]
     images: Sequence[str]
 
 
@@ -100,15 +101,17 @@ async def try_replay(source: ReadableSnapshot, wal: WalAccess) -> TrialReplay:
     base, _ = await asyncio.to_thread(_open_base, source, QuietReporter(), allow_unhashed=True)
     with private_spool() as spool:
         async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
-            replay, used = replayed.replay, replayed.sequence.used
-            reason = "" if _has_nothing_newer(source, wal, replayed.sequence) else replayed.stop_reason
+            replay, sequence = replayed.replay, replayed.sequence
+            reason = "" if _has_nothing_newer(source, wal, sequence) else replayed.stop_reason
             revision = replay.last_exact_revision
             if revision <= base.facts.revision:
-                return TrialReplay(None, 0, reason, used, ())
+                return TrialReplay(None, 0, reason, sequence.used, sequence.unrelated, ())
             pods = replay.versions(may_be_mirror_pod)
             images = mirrored_images(pod.value for pod in pods if pod.mod_revision > base.facts.revision)
             at = str(revision) if reason else "end"
-            return TrialReplay(at, replay.clock.time_at(revision) or 0, reason, used, images)
+            return TrialReplay(
+                at, replay.clock.time_at(revision) or 0, reason, sequence.used, sequence.unrelated, images
+            )
 
 
 def _has_nothing_newer(source: ReadableSnapshot, wal: WalAccess, sequence: WalSequence) -> bool:

@@ -16,14 +16,18 @@ from orchestrator.core import timeouts
 from orchestrator.core.checks.outage import needs_diagnosis, no_diagnosis_finding
 from orchestrator.core.hosts.history import doubt_about_history, revisions_since_restore
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.model.finding import Finding, Severity, unchecked
+from orchestrator.core.model.finding import Finding, Severity, unchecked, warn
 from orchestrator.core.model.losses import LossReason, PlannedLoss
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.runs.timeline import event_time
-from orchestrator.core.settings.upgrade import has_upgrade_begun
+from orchestrator.core.settings.upgrade import Versions, has_upgrade_begun
 from orchestrator.core.text import join_names, pluralize
 lazy from orchestrator.app.diagnosis.gather import diagnose_for_plan, first_observations
+lazy from orchestrator.app.replay.copies import find_copy_beside
+lazy from orchestrator.app.replay.copy_offer import offer_copy
+lazy from orchestrator.app.replay.wal import WalAccess
 lazy from orchestrator.core.diagnosis.findings import unused_copies, verdict_findings, warn_of_unused
+lazy from orchestrator.core.replay.copies import describe_offer
 
 _CAUSE = "the cause of the outage"
 _SAVING = "what `--at end` would save"
@@ -130,23 +134,43 @@ async def _advise_on_wals(checked: CheckedRestore, cluster: Cluster) -> Advice:
     # With --with-settings the operator undoes an upgrade, which `--at end` would repeat.
     if source.replay or source.salvage_losses or checked.settings.are_restored:
         return Advice()
-    hint = await optional(_describe_savable_writes(checked, cluster), timeouts.ADVICE_S)
-    if isinstance(hint, Unavailable):
-        what = f"{_SAVING}: {hint.reason}"
+    advice = await optional(_describe_savable_writes(checked, cluster), timeouts.ADVICE_S)
+    if isinstance(advice, Unavailable):
+        what = f"{_SAVING}: {advice.reason}"
         return Advice((unchecked(Check.DIAGNOSIS, "", what, "plan with --at end to see it"),))
-    return Advice(wal_hint=hint)
+    return advice
 
 
-async def _describe_savable_writes(checked: CheckedRestore, cluster: Cluster) -> str:
+async def _describe_savable_writes(checked: CheckedRestore, cluster: Cluster) -> Advice:
     masters = checked.masters
     wals = await list_own_wals(cluster, masters, checked.scan.facts)
     versions = checked.scan.versions(checked.source.metadata)
     wal_images = [*wal.images for wal in wals]
     if has_upgrade_begun(versions, checked.preflight.observation.facts_by_host.values(), wal_images):
-        return ""
+        return Advice()
     # A member without a quorum may lag behind the WALs, so its revision would understate what they save.
     live_revision = max((facts.member.revision for facts in masters.values() if facts.member.has_quorum), default=0)
-    return await describe_at_end(checked.source, checked.scan.facts, wals, live_revision, cluster)
+    if hint := await describe_at_end(checked.source, checked.scan.facts, wals, live_revision, cluster):
+        return Advice(wal_hint=hint)
+    return await _advise_on_copy(checked, versions, cluster)
+
+
+async def _advise_on_copy(checked: CheckedRestore, versions: Versions, cluster: Cluster) -> Advice:
+    """Offer the WAL beside the backup, which is all that is left of lost masters."""
+    session = Session.on(cluster)
+    async with session.cleanup:
+        copy = await find_copy_beside(checked.source, session)
+        if copy is None:
+            return Advice()
+        wal = WalAccess((), cluster.reporter, identity=checked.prepared.request.snapshot.identity).with_copy(copy)
+        hosts = checked.preflight.observation.facts_by_host.values()
+        offer = await offer_copy(checked.source, versions, hosts, wal, timeouts.ADVICE_S / 2)
+    if offer is None or offer.at is None:
+        return Advice()
+    if offer.caveat:
+        what = f"{describe_offer(offer)}, but {offer.caveat}"
+        return Advice((warn(Check.DIAGNOSIS, "", what, f"to replay them all the same, add --at {offer.at}"),))
+    return Advice(wal_hint=f"with `--at end`, {describe_offer(offer)}; an earlier time stops before a mistake")
 
 
 async def _describe_writes_since_restore(plan: Plan, checked: CheckedRestore, cluster: Cluster) -> str | None:

@@ -1,11 +1,12 @@
 """What the copy of a WAL archive, which lies beside a backup, can add to that backup."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
-from enum import Enum, auto
+from enum import StrEnum
 
 from orchestrator.core.replay.sources import WalSource
+from orchestrator.core.text import format_utc
 
 _CLOCK_DIFFERENCE_S = 86400
 """The backup and a piece may be dated by different masters."""
@@ -15,12 +16,11 @@ _MIRRORED_IMAGE = re.compile(
 )
 
 
-class Caveat(Enum):
-    """Why the later writes are only offered, and not advised."""
+class Caveat(StrEnum):
+    """Why the later writes are only offered, and not advised. A restore may have been meant to get rid of them."""
 
-    LATER_HISTORY = auto()
-    """The cluster was restored since, possibly to get rid of these very writes."""
-    UPGRADE = auto()
+    LATER_HISTORY = "the copy also has a later history, as after a restore"
+    UPGRADE = "an upgrade began after the backup, and a replay would repeat it"
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +57,35 @@ def without_outdated(sources: Iterable[WalSource], taken_s: float, own_series: s
     return current
 
 
-def has_later_history(sources: Iterable[WalSource], used: Sequence[WalSource], end_s: float) -> bool:
-    """Return whether an archiver began anew after a replay's last write, and does not continue it."""
-    return any(source.history_began_s > end_s > 0 and source not in used for source in sources)
+def has_later_history(
+    sources: Iterable[WalSource], used: Sequence[WalSource], unrelated: Collection[WalSource], end_s: float
+) -> bool:
+    """Return whether the cluster has run on other data after ``end_s``, when the replay of the ``used`` series ends.
+
+    After a restore, the archivers begin new series. After a rollback, they continue older ones.
+    """
+    last_piece_s = max((end_s, *(source.newest_piece_s for source in used)))
+    for source in sources:
+        if source in used or not end_s:
+            continue
+        has_later_quorum = source.newest_piece_s > last_piece_s and source.segments[-1].pieces[-1].had_quorum
+        if source.history_began_s > end_s or (source in unrelated and has_later_quorum):
+            return True
+    return False
+
+
+def describe_offer(offer: CopyOffer) -> str:
+    """Say what the copy would add. `check` and a plan use the same words."""
+    if offer.at is None and offer.fault:
+        return f"the copy's WAL cannot be replayed: {offer.fault}"
+    if offer.at is None:
+        return "the copy's WAL has nothing newer than this backup"
+    writes = f"the writes until {format_utc(offer.until_s)}" if offer.until_s else "later writes"
+    if not offer.was_read:
+        return f"the copy's WAL was not read, but may add {writes}"
+    if offer.fault:
+        return f"the copy's WAL adds {writes}, and then has a gap"
+    return f"the copy's WAL adds {writes}"
 
 
 def may_be_mirror_pod(key: bytes) -> bool:
