@@ -14,7 +14,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked, warn
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
-from orchestrator.core.text import pluralize, truncate_list
+from orchestrator.core.text import MAX_LISTED, join_names, pluralize
 from orchestrator.kubernetes.selectors import selects
 
 
@@ -76,7 +76,7 @@ def check_budgets(
     if broken:
         what = f"the restart will break {pluralize(len(broken), 'PodDisruptionBudget')}: "
         remedy = "if an application cannot spare these pods, drain their Nodes first"
-        yield warn(Check.DISRUPTION_BUDGET, "", what + ", ".join(truncate_list(broken)), remedy)
+        yield warn(Check.DISRUPTION_BUDGET, "", what + join_names(broken, MAX_LISTED), remedy)
 
 
 def unread_budgets_finding(reason: str, kubectl: KubectlCommand) -> Finding:

@@ -109,7 +109,7 @@ def _check_archive(state: BackupState, status: BackupStatus) -> Iterator[Problem
         yield Problem(Level.WARNING, host, what)
     if not wal.has_live_window and host in state.listings and state.settings:
         is_due = (status.age_s or 0) > state.settings.period_s + SCHEDULED_BACKUP_S
-        what = "no moment since its newest backup can be recovered until it takes another"
+        what = "`--at` cannot recover the writes since its newest backup until it takes another"
         yield Problem(Level.WARNING if is_due else Level.OK, host, what, run_jobs(state, host, "backup"))
 
 

@@ -13,13 +13,7 @@ from orchestrator.core.inventory.kubectl import WITHOUT_MASTER, KubectlCommand
 from orchestrator.core.model.replay import ReplayFacts
 from orchestrator.core.objects.deletions import FINISH_DELETION_OVERRIDE, Deletions, describe_danger
 from orchestrator.core.objects.displaced_pvcs import PvcSteps
-from orchestrator.core.objects.recovery import (
-    NAMESPACES,
-    RecoveryAction,
-    RecoveryItem,
-    RecoveryOutcome,
-    RecoveryPlan,
-)
+from orchestrator.core.objects.recovery import NAMESPACES, RecoveryAction, RecoveryItem, RecoveryOutcome, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.objects.unblock import Instruction, KubectlCall, repeat_step
 from orchestrator.core.report.objects.undo import (
@@ -33,7 +27,7 @@ from orchestrator.core.report.objects.undo import (
     reverted_fields,
 )
 from orchestrator.core.report.output import Lines, Suggesting, Summary, with_placeholder_note
-from orchestrator.core.text import ShellLine, pluralize, truncate_list
+from orchestrator.core.text import MAX_LISTED, ShellLine, join_names, pluralize, truncate_list
 from orchestrator.errors import Change, NextStep, OrchestratorError, Render, suggest_command
 from orchestrator.frozen import Document, Frozen
 from orchestrator.kubernetes.registry import ObjectKey
@@ -224,7 +218,7 @@ def _item_lines(items: Sequence[RecoveryItem]) -> Iterator[str]:
 
 def _names_by_resource(keys: Sequence[ObjectKey]) -> Iterator[str]:
     for resource, group in groupby(keys, key=kubectl_resource):
-        yield f"{resource} {', '.join(truncate_list([key.full_name for key in group]))}"
+        yield f"{resource} {join_names([key.full_name for key in group], MAX_LISTED)}"
 
 
 def _reason_lines(reasons: Mapping[ObjectKey, str]) -> Iterator[str]:

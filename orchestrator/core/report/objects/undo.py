@@ -12,15 +12,8 @@ from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.objects.recovery import RecoveryItem, RecoveryPlan
 from orchestrator.core.objects.resource_names import kubectl_name, kubectl_resource
 from orchestrator.core.report.changes.action_lines import contrast_values
-from orchestrator.core.text import ShellLine, pluralize, truncate_list
-from orchestrator.errors import (
-    HaltedError,
-    NextStep,
-    RefusedError,
-    Render,
-    suggest_retry,
-    suggest_variant,
-)
+from orchestrator.core.text import MAX_LISTED, ShellLine, join_names, pluralize, truncate_list
+from orchestrator.errors import HaltedError, NextStep, RefusedError, Render, suggest_retry, suggest_variant
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import ObjectKey
 
@@ -125,7 +118,7 @@ class UndoReport:
 
     def further_lines(self, render: Render) -> Iterator[tuple[str, str]]:
         for further in self.further_undos(render):
-            names = ", ".join(truncate_list(further.objects))
+            names = join_names(further.objects, MAX_LISTED)
             yield "not reverted", f"{names}: {further.why}:"
             yield "", ShellLine(further.undo)
 
@@ -134,7 +127,7 @@ class UndoReport:
             yield "unclassified", f"a person or a controller wrote {_names(self.undo.unclassified)}"
             yield "", "if it was a controller, the undo will revert the object, but not its external effects"
         for number, left in enumerate(self.left_writes()):
-            names = "" if left.why is LeftBecause.ROUTINE else f": {', '.join(truncate_list(left.objects))}"
+            names = "" if left.why is LeftBecause.ROUTINE else f": {join_names(left.objects, MAX_LISTED)}"
             why = "to temporary objects" if left.why is LeftBecause.TEMPORARY else left.why
             yield "" if number else "not undone", f"{pluralize(left.writes, 'write')} {why}{names}"
         for neighbour in self.undo.neighbours:
@@ -159,11 +152,11 @@ class UndoReport:
             why = f"{verb} at the same moment, perhaps by the same command; to undo that too"
             yield further(part.revisions, part.keys, why, _suggest_undo(part.revisions))
         for cause in self.undo.pruning.causes:
-            why = f"the CRD prunes {', '.join(truncate_list(cause.paths))}; undo its change, then repeat this undo"
+            why = f"the CRD prunes {join_names(cause.paths, MAX_LISTED)}; undo its change, then repeat this undo"
             yield further(cause.revisions, cause.keys, why, _suggest_crd_undo(cause))
         for effect in reversed(self.undo.pruning.effects):
             why = (
-                f"the CRD pruned {', '.join(truncate_list(effect.paths))} in a later write; "
+                f"the CRD pruned {join_names(effect.paths, MAX_LISTED)} in a later write; "
                 "once the CRD is reverted, undo that write, even if you have done so before"
             )
             yield further(effect.revisions, effect.keys, why, _suggest_objects_undo(effect))
@@ -254,4 +247,4 @@ def _suggest_objects_undo(effect: Loss) -> NextStep:
 
 
 def _names(keys: Iterable[ObjectKey]) -> str:
-    return ", ".join(truncate_list([kubectl_name(key) for key in keys]))
+    return join_names([kubectl_name(key) for key in keys], MAX_LISTED)

@@ -92,13 +92,13 @@ def _describe_worst(applications: Applications) -> list[str]:
     return describe_worst([effect for effect in applications.effects if effect not in harmless])
 
 
-def describe_worst(effects: Sequence[Effect], remark: str = "") -> list[str]:
-    """Return the lines for effects that are sorted worst first."""
+def describe_worst(effects: Sequence[Effect], remark: str = "", where: str = "-v lists them") -> list[str]:
+    """Return the lines for effects that are sorted worst first. ``where`` says where the counted ones are."""
     if len(effects) <= MAX_FULL_EFFECTS:
         return describe_effects(effects, remark)
     lines = []
     for group in _group_alike(effect for effect in effects if effect.reason not in _DISRUPTIONS):
-        lines += _describe_group(group, remark)
+        lines += _describe_group(group, remark, where)
     if disruptions := [effect for effect in effects if effect.reason in _DISRUPTIONS]:
         lines.append(_describe_disruptions(disruptions))
     return lines
@@ -116,12 +116,12 @@ def _group_alike(effects: Iterable[Effect]) -> list[list[Effect]]:
     return list(groups.values())
 
 
-def _describe_group(group: Sequence[Effect], remark: str) -> list[str]:
+def _describe_group(group: Sequence[Effect], remark: str, where: str) -> list[str]:
     kind = group[0].kind
     if kind in _INDIVIDUAL:
         lines = describe_effects(group, remark)
         if others := lines[MAX_LISTED:]:
-            return [*lines[:MAX_LISTED], f"{and_more(len(others))} {_INDIVIDUAL[kind]}; -v lists them"]
+            return [*lines[:MAX_LISTED], f"{and_more(len(others))} {_INDIVIDUAL[kind]}; {where}"]
         return lines
     described, named = (MAX_FULL_EFFECTS, MAX_LISTED) if kind in _DATA_LOSSES else (1, 1)
     lines = describe_effects(group[:described], remark)

@@ -4,13 +4,12 @@ from collections.abc import Iterator
 
 from orchestrator.core.inventory.kubectl import PLACEHOLDER, PLACEHOLDER_NOTE
 from orchestrator.core.model.restored_state import RestoredState
-from orchestrator.core.text import one_line, pluralize, printable
+from orchestrator.core.text import MAX_NAMED, and_more, one_line, pluralize, printable
 from orchestrator.core.verification.evidence import Evidence, ResourceEvidence, StaleKind
 from orchestrator.etcd.keyspace import NEVER_COMPACTED
 
 Row = tuple[str, ...]
 """The cells of one table row."""
-MAX_STALE_OBJECTS = 3
 MAX_RESOURCE_ROWS = 20
 """The most resources that get a row of their own in the table of object counts."""
 _UNKNOWN = "-"
@@ -98,10 +97,10 @@ def stale_lines(evidence: Evidence, kind: StaleKind, *, lists_all: bool) -> Iter
     stale_objects = [stale for stale in evidence.stale if stale.kind is kind]
     if stale_objects:
         yield _STALE_HEADINGS[kind]
-    shown = stale_objects if lists_all else stale_objects[:MAX_STALE_OBJECTS]
+    shown = stale_objects if lists_all else stale_objects[:MAX_NAMED]
     for stale in shown:
         yield f"  {f'on {stale.host}: ' if stale.host else ''}{one_line(stale.command)}"
     if any(PLACEHOLDER in stale.command for stale in shown):
         yield f"  {PLACEHOLDER_NOTE}"
     if hidden_count := len(stale_objects) - len(shown):
-        yield f"  and {hidden_count:,} more, which the report lists"
+        yield f"  {and_more(hidden_count, 'the report lists them')}"
