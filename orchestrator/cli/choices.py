@@ -142,8 +142,8 @@ def render(step: NextStep, typed: Choices, inventory: str = "") -> str:
     """Return a suggestion as a shell line, or an empty string if it could not run."""
     if step.kind == "program":  # its name is not quoted: it may be a shell variable
         line = " ".join((step.command, *map(quote_readably, step.arguments)))
-        calls = [f"{line} {command}" for command in step.commands]
-        return " && ".join((*calls, *(render(further, typed, inventory) for further in step.then))) or line
+        calls = [f"{line} {command}" for command in step.commands] or [line]
+        return " && ".join((*calls, *(render(further, typed, inventory) for further in step.then)))
     if step.kind == "editor":
         file = str(step.options.get("inventory", inventory))  # in a fleet, each cluster has its own
         return f"${{EDITOR:-vi}} {quote_readably(file)}" if file else ""

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.next_steps import render_after
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.runs import local_command
 from orchestrator.adapters.runs.hook_process import (
@@ -21,6 +22,10 @@ from orchestrator.adapters.runs.hook_process import (
     recorded_hooks,
     supervised,
 )
+from orchestrator.core.model.hooks import LocalHook
+from orchestrator.core.model.plan import Step
+from orchestrator.core.runs.hooks import suggest_hooks_then_resume
+from tests.support import builders
 from tests.support.watching import wait_until
 
 
@@ -150,3 +155,17 @@ def test_damaged_exit_file_is_unknown(start, content):
     Path(f"{name}.exit").write_bytes(content)
     assert not has_succeeded(name)
     assert find_hook_process(name).pid == pid
+
+
+@pytest.mark.parametrize("plan_text", ["{}", "", None])
+def test_printed_hook_runs_only_with_its_plan(plan_text, tmp_path):
+    if plan_text is not None:
+        (tmp_path / "plan.json").write_text(plan_text)
+    hook = LocalHook(argv=("echo", "hook"), timeout_s=1, answer_flag="--volumes-done")
+    step = Step(id="volumes.hook/master-1", host="master-1", title="run echo", act=hook)
+    line = render_after()(suggest_hooks_then_resume(builders.plan(), [step], str(tmp_path)))
+
+    result = subprocess.run(["sh", "-c", f"orchestrator() {{ echo $1; }}; {line}"], capture_output=True, text=True)
+
+    assert result.stdout.split() == (["hook", "resume"] if plan_text else [])
+    assert (result.returncode == 0) is bool(plan_text)
