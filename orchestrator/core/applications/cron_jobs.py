@@ -18,6 +18,7 @@ Source: kubernetes/kubernetes pkg/controller/cronjob/utils.go.
 """
 
 from collections.abc import Iterator, Sequence
+from copy import replace
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -55,6 +56,10 @@ def decide(withdrawal: Withdrawal | None, outcome: RunOutcome, work: RevertedWor
 
 
 def cron_job_harms(forecast_input: ForecastInput, work: WorkAtStake) -> Iterator[Harm]:
+    live = forecast_input.live
+    if live and forecast_input.lacks_majority:
+        lagging = forecast_input.evidence.lagging(live, "the other masters may have continued without these")
+        forecast_input = replace(forecast_input, evidence=lagging)
     evidence = RunEvidence(forecast_input, work)
     for name, cron_job in forecast_input.snapshot.items("CronJob"):
         with forecast_input.failures.examining(f"CronJob {name}"):
@@ -128,7 +133,7 @@ class RunEvidence:
         live_job = forecast_input.live_object("Job", job)
         if live_job and live_job.spec.suspend and not suspending_controller(forecast_input.live, job):
             return Withdrawal.JOB_SUSPENDED
-        is_missing = forecast_input.is_deleted("Job", job) and forecast_input.evidence.shows_present
+        is_missing = forecast_input.is_deleted("Job", job) and forecast_input.evidence.continues_snapshot
         is_gone = is_missing or (live_job is not None and is_terminating(live_job))
         return Withdrawal.JOB_DELETED if is_gone and self._keeps_last_run(cron_job) else None
 
@@ -279,8 +284,7 @@ class _ScheduledCronJob:
         last_write_s = min(now_s, int(forecast_input.stopped_s or now_s))
         if self.live_object is None:
             return last_write_s
-        may_lag = forecast_input.lacks_majority or not forecast_input.evidence.has_last_writes
-        if may_lag and not self.live_object.spec.suspend:
+        if not (forecast_input.evidence.has_last_writes or self.live_object.spec.suspend):
             return last_write_s
         if forecast_input.is_replaced("CronJob", self.name) and not self.live_object.status.lastScheduleTime.seconds:
             return min(last_write_s, last_run_s(self.live_object))  # the runs that are due since are its own
@@ -340,15 +344,16 @@ class _ScheduledCronJob:
             return self.withdrawal, RunOutcome.UNKNOWN
         names = run_names(self.name, run.until_s)
         present = [name for name in names if not self.forecast_input.is_deleted("Job", name)]
-        if not present and self._has_just_started(names, run):
-            return self.withdrawal, RunOutcome.INTERRUPTED
+        if not present and self._is_newer_than_objects(names, run):
+            is_running = self.forecast_input.evidence.shows_present
+            return self.withdrawal, RunOutcome.INTERRUPTED if is_running else RunOutcome.STARTED
         job = (present or names)[0]
         withdrawal = self.withdrawal or self.evidence.job_withdrawal(self.name, job)
         return withdrawal, self.evidence.outcome(self.name, job, run.until_s)
 
-    def _has_just_started(self, names: Sequence[str], run: _Run) -> bool:
-        """Return whether a run goes on, although its Job is not among the objects that were read."""
-        if self.live_object is None or not self.forecast_input.evidence.shows_present:
+    def _is_newer_than_objects(self, names: Sequence[str], run: _Run) -> bool:
+        """Return whether a run's Job is missing only because it was created after the Jobs were read."""
+        if self.live_object is None:
             return False
         namespace = self.name.partition("/")[0]
         is_active = any(f"{namespace}/{job.name}" in names for job in self.live_object.status.active)

@@ -12,6 +12,7 @@ from harness.real.build import Versions, build_kubernetes
 from harness.real.loopback import ControlPlane
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.core.applications.live_evidence import LiveEvidence
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import WriteKind
 from orchestrator.core.report.plan.applications import write_releases
 from tests.e2e.loopback.batch import DAY_S, POD, Namespace, daily_at, objects_of, restored_plane, wait
@@ -121,7 +122,8 @@ class Restored:
         return Namespace(self.plane, name)
 
     def releases(self, namespace):
-        return write_releases(write for write in self.forecast.writes if write.name.startswith(f"{namespace}/"))
+        writes = [write for write in self.forecast.writes if write.name.startswith(f"{namespace}/")]
+        return write_releases(writes, IN_RUNBOOK)
 
     def paste(self, command):
         path = f"{self.plane.programs['kubectl'].parent}:{os.environ['PATH']}"
@@ -161,6 +163,7 @@ def test_a_drill_neither_repeats_nor_suspends_nor_advises(restored):
 def test_a_clean_up_whose_cron_job_was_deleted_does_not_strike_again(restored):
     ((sentence, _),) = restored.releases("clean-up")
     assert "Secret clean-up/token" in sentence
+    assert "deleted its CronJob" in sentence
     assert restored["clean-up"].runs_of("night") == []
 
 

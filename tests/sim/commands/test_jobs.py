@@ -78,4 +78,4 @@ def test_a_run_that_gets_its_first_pod_after_the_plan_is_not_repeated():
     assert not result.plan.protective_writes
     assert restored["status"]["lastScheduleTime"] == RAN
     (held_back,) = result.document().held_back
-    assert "ends unfinished" in held_back.meaning
+    assert "interrupts" in held_back.meaning

@@ -34,6 +34,7 @@ Release = tuple[str, str]
 _FROM_PLAN = " (from the plan)"
 _TO_CHECK = (
     EffectKind.REPLICATED_DATA,
+    EffectKind.RUNS_AGAIN,
     EffectKind.RUNS_TWICE,
     EffectKind.CUT_OFF,
     EffectKind.FALSE_SUCCESS,
@@ -115,16 +116,7 @@ def effects_to_check(plan: Plan, served: ApiCheckResult | None = None) -> tuple[
     returned = {f"Node {name}" for name in served.renewed_nodes} if served else set()
     effects = tuple(one for one in effects if one.kind is not EffectKind.NODE_LEFT or one.subject not in returned)
     at_risk = leader_effects([leader for leader in plan.leaders if leader.is_at_risk])
-    return (*at_risk, *_unsuspended_jobs(plan), *(effect for effect in effects if effect.kind in _TO_CHECK))
-
-
-def _unsuspended_jobs(plan: Plan) -> list[Effect]:
-    """Return the Jobs that run again before Kubernetes 1.22. Any later one has them under `held back`."""
-    applications = plan.applications or Applications()
-    if applications.restored is None or not applications.restored.has_old_job_controllers:
-        return []
-    repeats = [effect for effect in applications.effects if effect.kind is EffectKind.RUNS_AGAIN]
-    return [effect for effect in repeats if effect.subject.startswith("Job ")]
+    return (*at_risk, *(effect for effect in effects if effect.kind in _TO_CHECK))
 
 
 def effects_by_subject(effects: Sequence[Effect]) -> dict[str, str]:

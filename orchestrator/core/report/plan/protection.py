@@ -1,26 +1,14 @@
 """The summary's lines about the edits that protect the applications. Those that outlast the run are never cut."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
-from orchestrator.core.inventory.kubectl import KubectlCommand, choose_kubectl
-from orchestrator.core.model.applications import ProtectiveWrite, SuspensionCause, WriteKind
+from orchestrator.core.inventory.kubectl import choose_kubectl
+from orchestrator.core.model.applications import ProtectiveWrite, WriteKind
 from orchestrator.core.model.leaders import LeaderAction
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines, labelled, with_placeholder_note
-from orchestrator.core.report.plan.jobs import (
-    announce_suspension,
-    has_reverted_work,
-    job_releases,
-    reverted_work_subject,
-)
-from orchestrator.core.text import MAX_LISTED, ShellLine, agree, join_names, pluralize, printable
-
-
-def is_lasting_suspension(write: ProtectiveWrite) -> bool:
-    """Return whether work stops until the operator acts. A CronJob's next run replaces a suspended one."""
-    if write.kind is WriteKind.SUSPEND_JOB:
-        return write.awaits_operator or write.cause in (None, SuspensionCause.SUSPENDED)
-    return write.kind is WriteKind.SUSPEND_CRON_JOB
+from orchestrator.core.report.plan.jobs import is_lasting_suspension, skipped_run, skipped_run_lines
+from orchestrator.core.text import MAX_LISTED, agree, join_names, pluralize
 
 
 def protection_lines(plan: Plan) -> Lines:
@@ -31,25 +19,8 @@ def protection_lines(plan: Plan) -> Lines:
         texts.append(edits)
     lines = labelled("protection", (*texts, *gap_lines(plan)))
     kubectl = choose_kubectl(plan.inventory)
-    lines += reverted_work_lines("not repeated", plan.protective_writes, kubectl, is_planned=True)
+    lines += skipped_run_lines("not repeated", plan.protective_writes, kubectl, is_planned=True)
     return with_placeholder_note(lines)
-
-
-def reverted_work_lines(
-    label: str, writes: Iterable[ProtectiveWrite], kubectl: KubectlCommand, *, is_planned: bool = False
-) -> Lines:
-    """Return the commands for the first few runs whose work the restore may revert, and the names of the others."""
-    reverted = list(filter(has_reverted_work, writes))
-    lines = []
-    for write in reverted[:MAX_LISTED]:
-        if is_planned and write.kind is WriteKind.SUSPEND_JOB:
-            lines.append((label, announce_suspension(write)))
-            continue
-        for sentence, command in job_releases(write, kubectl):
-            lines += [(label, sentence), ("", ShellLine(command))]
-    if others := ", ".join(map(reverted_work_subject, reverted[MAX_LISTED:])):
-        lines.append((label, f"the work of these may be reverted too, and the report has their commands: {others}"))
-    return tuple((label, printable(text)) for label, text in lines)
 
 
 def long_suspension_lines(plan: Plan) -> Lines:
@@ -102,19 +73,13 @@ def _suspensions(plan: Plan) -> Iterator[str]:
 
 def _other_edits(plan: Plan) -> str | None:
     writes = (*plan.writes, *(plan.protection.deferred if plan.protection else ()))
-    others = [write for write in writes if not is_lasting_suspension(write)]
+    others = [write for write in writes if not (is_lasting_suspension(write) or skipped_run(write))]
     if not others:
         return None
     pvcs = [f"PVC {write.argument}" for write in others if write.kind is WriteKind.RESERVE_VOLUME]
-    runs = [f"Job {write.name}" for write in others if write.kind is WriteKind.SUSPEND_JOB]
-    parts = []
-    if pvcs:
-        parts.append(f"reserves a PV until you recreate {join_names(pvcs, 1)}")
-    if runs:
-        parts.append(f"suspends {join_names(runs, 1)}")
-    count = len(others) - len(pvcs) - len(runs)
-    if count and parts:
-        parts.append(pluralize(count, "more edit"))
-    elif count:
-        parts.append(f"{pluralize(count, 'edit')} of the restored data")
-    return "; ".join(parts)
+    if not pvcs:
+        return f"{pluralize(len(others), 'edit')} of the restored data"
+    text = f"reserves a PV until you recreate {join_names(pvcs, 1)}"
+    if count := len(others) - len(pvcs):
+        text += f"; {pluralize(count, 'more edit')}"
+    return text

@@ -3,9 +3,9 @@
     what is held back                          the screen shows
     a fenced database, a stranded disk         every command
     a lasting suspension                       the commands of the first few, and every other name
-    a run whose work may be reverted           the same
+    a skipped or suspended run                 the commands of up to ten, and a count
     a pod that needs a new address             the first few commands, and a count
-    a PV, a CronJob's skipped or suspended run the worst command, and a count of each kind
+    a PV                                       the worst command, and a count of each kind
 
 The last row is ordinary, and grows with the cluster.
 """
@@ -16,7 +16,6 @@ from collections.abc import Iterable, Sequence
 from orchestrator.core.health.result import ApplicationHealth
 from orchestrator.core.inventory.kubectl import KubectlCommand
 from orchestrator.core.model.applications import Applications, ProtectiveWrite, WriteKind
-from orchestrator.core.model.job_work import RunOutcome
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.output import Lines
 from orchestrator.core.report.plan.applications import (
@@ -26,20 +25,17 @@ from orchestrator.core.report.plan.applications import (
     urgent_releases,
     write_releases,
 )
-from orchestrator.core.report.plan.jobs import has_reverted_work
-from orchestrator.core.report.plan.protection import is_lasting_suspension, reverted_work_lines, suspended_subject
+from orchestrator.core.report.plan.jobs import is_lasting_suspension, skipped_run_lines
+from orchestrator.core.report.plan.protection import suspended_subject
 from orchestrator.core.report.plan.recreation import recreation_advice
-from orchestrator.core.text import MAX_LISTED, ShellLine, pluralize, printable
+from orchestrator.core.text import MAX_LISTED, ShellLine, and_more, pluralize, printable
 
 _LABEL = "held back"
 _ORDINARY = {
     WriteKind.RESERVE_VOLUME: "reserved PV",
     WriteKind.RETAIN_VOLUME: "retained PV",
-    WriteKind.SKIP_RUNS: "skipped run",
-    WriteKind.SUSPEND_JOB: "suspended run",
 }
 """The worst come first."""
-_UNFINISHED_RUNS = {RunOutcome.FAILED: "failed run", RunOutcome.INTERRUPTED: "interrupted run"}
 
 
 def held_back_lines(plan: Plan, kubectl: KubectlCommand, health: ApplicationHealth | None, *, lists_all: bool) -> Lines:
@@ -51,8 +47,8 @@ def held_back_lines(plan: Plan, kubectl: KubectlCommand, health: ApplicationHeal
     writes = held_writes(plan, health)
     lines += _lasting_lines([write for write in writes if is_lasting_suspension(write)], kubectl)
     lines += _recreation_lines(plan.applications or Applications(), kubectl)
-    lines += reverted_work_lines(_LABEL, writes, kubectl)
-    ordinary = [write for write in writes if not (is_lasting_suspension(write) or has_reverted_work(write))]
+    lines += skipped_run_lines(_LABEL, writes, kubectl)
+    ordinary = [write for write in writes if write.kind in _ORDINARY]
     return lines + _ordinary_lines(ordinary, kubectl)
 
 
@@ -74,7 +70,7 @@ def _recreation_lines(applications: Applications, kubectl: KubectlCommand) -> Li
     advice = list(recreation_advice(applications, kubectl))
     lines = _with_commands(advice[:MAX_LISTED])
     if others := advice[MAX_LISTED:]:
-        lines += ((_LABEL, f"and {len(others):,} more for new addresses, which the report lists"),)
+        lines += ((_LABEL, f"{and_more(len(others))} for new addresses, which the report lists"),)
     return lines
 
 
@@ -83,7 +79,7 @@ def _ordinary_lines(writes: Sequence[ProtectiveWrite], kubectl: KubectlCommand) 
     if len(worst_first) <= 1:
         return _with_commands(write_releases(worst_first, kubectl))
     worst, *others = worst_first
-    counts = Counter(map(_noun, others))
+    counts = Counter(_ORDINARY[write.kind] for write in others)
     rest = ", ".join(pluralize(count, noun) for noun, count in counts.items())
     return (
         *_with_commands(write_releases([worst], kubectl)),
@@ -95,9 +91,3 @@ def _rank(write: ProtectiveWrite) -> tuple[bool, int]:
     """Put a PV first whose PVC gets other data, because nothing else shows where the newer data is."""
     has_newer_data = write.kind is WriteKind.RETAIN_VOLUME and bool(write.argument)
     return not has_newer_data, list(_ORDINARY).index(write.kind)
-
-
-def _noun(write: ProtectiveWrite) -> str:
-    if write.kind is WriteKind.SKIP_RUNS and write.run and write.run.outcome in _UNFINISHED_RUNS:
-        return _UNFINISHED_RUNS[write.run.outcome]
-    return _ORDINARY[write.kind]

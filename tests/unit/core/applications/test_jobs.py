@@ -6,6 +6,7 @@ import pytest
 from orchestrator.core.applications.forecast import forecast_applications, no_forecast
 from orchestrator.core.applications.later_work import later_jobs
 from orchestrator.core.applications.writes import new_values
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.model.applications import ProtectiveWrite, RestoredObjects, WriteKind
 from orchestrator.core.model.plan import PlanKind
 from orchestrator.core.report.plan.applications import check_lines, release_lines
@@ -50,7 +51,7 @@ def test_a_finished_job_gets_its_status_and_nothing_is_held_back(pods):
     assert not restored.get("Job", "shop/pay").spec.suspend
     assert not restored.names("Pod")
     assert forecast.applications.effects == ()
-    assert release_lines(plan_of(forecast)) == ()
+    assert release_lines(plan_of(forecast), IN_RUNBOOK) == ()
     assert not any(write.is_from_live for write in forecast.writes)
 
 
@@ -89,7 +90,7 @@ def test_a_run_that_its_cron_job_has_pruned_is_removed():
 
     assert not restored.names("Job")
     assert not restored.names("Pod")
-    assert release_lines(plan_of(forecast)) == ()
+    assert release_lines(plan_of(forecast), IN_RUNBOOK) == ()
 
 
 def test_a_run_that_is_held_back_does_not_block_its_cron_job():
@@ -109,7 +110,7 @@ def test_a_cron_job_stays_suspended_and_keeps_its_last_run():
     written = json.loads(restored.value("CronJob", "shop/night"))
     assert written["spec"]["suspend"]
     assert written["status"] == {"lastScheduleTime": "2030-01-02T02:00:00Z"}
-    ((_, command),) = release_lines(plan_of(forecast))
+    ((_, command),) = release_lines(plan_of(forecast), IN_RUNBOOK)
     assert command == "kubectl -n shop get cronjob/night"
 
 
@@ -302,7 +303,7 @@ def test_the_result_offers_a_skipped_run_unless_it_has_succeeded(run, last_succe
     forecast, _ = protect(forecast_input([cron_job(DUE)], live))
 
     assert [write.kind for write in forecast.writes] == ["skip-runs"]
-    assert bool(release_lines(plan_of(forecast))) is is_listed
+    assert bool(release_lines(plan_of(forecast), IN_RUNBOOK)) is is_listed
 
 
 def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
@@ -314,7 +315,7 @@ def test_a_job_that_waits_for_the_operator_comes_first_and_says_why():
         )[0]
     )
 
-    (sentence, _), *_ = release_lines(plan)
+    (sentence, _), *_ = release_lines(plan, IN_RUNBOOK)
 
     assert sentence.startswith("Job shop/pay is suspended, because it has failed")
     assert protection_lines(plan)[0] == ("protection", "suspends Job shop/pay, which you must then delete or resume")

@@ -12,6 +12,7 @@ from orchestrator.adapters.objects.kubernetes_schema import read_schema
 from orchestrator.core.applications.later_work import changed_work, later_jobs
 from orchestrator.core.applications.writes import new_values
 from orchestrator.core.health.result import ApplicationHealth
+from orchestrator.core.inventory.kubectl import IN_RUNBOOK
 from orchestrator.core.report.plan.applications import release_lines
 from orchestrator.core.report.plan.protection import protection_lines
 from orchestrator.core.report.plan.summary import summary_lines
@@ -106,7 +107,7 @@ def decide(before, after, rbac=None, **fields):
     forecast, copy = protect(forecast_input([cron_job(1), *before, *rbac], live, **fields))
     assert not forecast.errors
     is_repeated = copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S
-    lines = held_back_lines(plan_of(forecast), None, lists_all=False)
+    lines = held_back_lines(plan_of(forecast), IN_RUNBOOK, None, lists_all=False)
     return is_repeated, "\n".join(text for _, text in lines)
 
 
@@ -122,6 +123,12 @@ def test_only_what_the_restore_reverts_counts_as_work(change):
     assert decide(before, after, role())[0] is (change in RENEWALS)
     named = "Secret shop/token" if change in RENEWALS else change
     assert re.findall("may have written (.*), which", text) == ([named] if named else [])
+
+
+def test_a_long_list_of_objects_is_cut_once():
+    _, text = decide([], [cron_job(2), run(), secret(b"a"), *(web(1, name=f"shop/w{number}") for number in range(25))])
+
+    assert "written Secret shop/token, Deployment shop/w0, Deployment shop/w1 and 23 more, which" in text
 
 
 @pytest.mark.parametrize(
@@ -229,6 +236,7 @@ def test_the_plan_names_a_token_that_a_deleted_run_does_not_renew(snapshot, live
     text = "\n".join(text for _, text in summary_lines(plan_of(forecast)))
 
     assert ("may have written Secret shop/token" in text) is is_named
+    assert "create job" in text
 
 
 @pytest.mark.parametrize("change", [RENEWALS["another value"], OTHER_WORK["Deployment shop/web"]])
@@ -244,11 +252,11 @@ def test_the_plan_names_the_run_and_the_object_with_the_command():
     rbac = role(EDIT)
     forecast, _ = protect(forecast_input([cron_job(1), web(0), *rbac], [cron_job(2), run(), web(3), *rbac]))
 
-    *_, (_, sentence), (_, command) = protection_lines(plan_of(forecast))
+    (_, sentence), (_, command), _ = protection_lines(plan_of(forecast))
 
     assert "CronJob shop/night will not repeat its run of 2030-01-02T02:00:00Z" in sentence
     assert "Deployment shop/web" in sentence
-    assert command == f"kubectl -n shop create job --from=cronjob/night night-{RUN_S}"
+    assert command.endswith(f" -n shop create job --from=cronjob/night -- night-{RUN_S}")
 
 
 def installer(state, owner="", **spec):
@@ -275,7 +283,7 @@ def test_a_job_that_was_running_in_the_snapshot(owner, spec, change, kind, await
     forecast, _ = protect(forecast_input(snapshot, [*common, *after, installer("succeeded", owner)]))
 
     assert [(write.kind, write.awaits_operator) for write in forecast.writes] == ([(kind, awaits)] if kind else [])
-    releases = release_lines(plan_of(forecast))
+    releases = release_lines(plan_of(forecast), IN_RUNBOOK)
     assert [shlex.split(command)[3] for _, command in releases[:1]] == ([verb] if verb else [])
     assert all(after[0][1] in sentence for sentence, _ in releases[:1])
 
@@ -299,7 +307,7 @@ def test_a_clean_up_that_was_running_and_was_withdrawn_does_not_strike_again(own
     forecast, _ = protect(forecast_input(snapshot, [*live, secret(b"b"), *role()], []))
 
     assert "shop/install" not in forecast.applications.restored.jobs
-    assert release_lines(plan_of(forecast))
+    assert release_lines(plan_of(forecast), IN_RUNBOOK)
 
 
 @pytest.mark.parametrize("state", ["succeeded", "failed"])
@@ -327,7 +335,7 @@ def test_no_ttl_deletes_a_job_from_which_the_result_starts_a_copy(replicas, keep
     forecast, copy = protect(forecast_input(snapshot, [installer("succeeded"), web(replicas), *role(EDIT)]))
 
     assert copy.get("Job", "shop/install").spec.HasField("ttlSecondsAfterFinished") is keeps_ttl
-    assert ("without its TTL" in str(release_lines(plan_of(forecast)))) is not keeps_ttl
+    assert ("without its TTL" in str(release_lines(plan_of(forecast), IN_RUNBOOK))) is not keeps_ttl
 
 
 @pytest.mark.parametrize(("state", "commands"), [("succeeded", 1), ("failed", 2)])
@@ -337,7 +345,7 @@ def test_a_manual_run_of_a_cron_job_that_is_always_suspended_is_not_withdrawn(st
 
     forecast, _ = protect(forecast_input(snapshot, [*common, web(3), installer(state, "CronJob night")]))
 
-    releases = release_lines(plan_of(forecast))
+    releases = release_lines(plan_of(forecast), IN_RUNBOOK)
     assert len(releases) == commands
     assert "may have written Deployment shop/web" in releases[0][0]
 
@@ -377,7 +385,7 @@ def test_a_run_that_ends_after_the_plan(change, has_begun):
 
     copy = copy.with_changes(new_values(work.writes, copy, None))
     assert (copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds < RUN_S) is is_repeated
-    releases = release_lines(plan, ApplicationHealth(later_protections=work.writes))
+    releases = release_lines(plan, IN_RUNBOOK, ApplicationHealth(later_protections=work.writes))
     assert [named in sentence for sentence, _ in releases] == ([True] if named else [])
 
 

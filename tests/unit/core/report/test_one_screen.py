@@ -110,7 +110,8 @@ def test_a_plan_prints_no_command_that_would_act_on_a_live_job():
 
     text = str(summary_lines(with_writes(builders.plan(), job)))
 
-    assert "Job shop/pay will wait suspended. It may have written ConfigMap shop/new" in text
+    assert "Job shop/pay will wait suspended, because it has failed" in text
+    assert "It may have written ConfigMap shop/new" in text
     assert "kubectl" not in text
 
 
