@@ -22,8 +22,8 @@ class WireError(ValueError):
     """The bytes are not a Protocol Buffers message."""
 
 
-def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
-    """Yield every field of a message as (number, value), in stored order.
+def fields(message: memoryview, *, as_tags: bool = False) -> Iterator[tuple[int, Value]]:
+    """Yield every field of a message as (number, value), in stored order. A tag is `number << 3 | wire type`.
 
     A varint is an unsigned int of at most 64 bits; everything else is a slice of the message, not a copy. Raises
     ``WireError`` if the message ends early or has a wire type that proto3 does not know.
@@ -35,7 +35,8 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
             position += 1
         else:
             tag, position = varint(message, position)
-        number, wire_type = tag >> 3, tag & 7
+        number = tag if as_tags else tag >> 3
+        wire_type = tag & 7
         if wire_type in _HAS_VARINT:
             if position < size and (length := message[position]) < 0x80:
                 position += 1
@@ -49,10 +50,10 @@ def fields(message: memoryview) -> Iterator[tuple[int, Value]]:
         elif wire_type in _FIXED_SIZES:
             length = _FIXED_SIZES[wire_type]
         else:
-            raise WireError(f"field {number} at byte {position} has unknown wire type {wire_type}")
+            raise WireError(f"field {tag >> 3} at byte {position} has unknown wire type {wire_type}")
         end = position + length
         if end > size:
-            raise WireError(f"field {number} at byte {position} runs {end - size} bytes past the end")
+            raise WireError(f"field {tag >> 3} at byte {position} runs {end - size} bytes past the end")
         yield number, message[position:end]
         position = end
 

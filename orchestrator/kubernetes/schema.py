@@ -189,7 +189,7 @@ class _ObjectDecoder:
         self._depth += 1
         if self._depth > _MAX_DEPTH:
             raise ObjectError(f"the object is nested deeper than {_MAX_DEPTH} levels")
-        if custom := _CUSTOM_JSON.get(kind):
+        if custom := CUSTOM_JSON.get(kind):
             decoded = custom(message)
         elif "JSONSchemaPropsOr" in kind:
             decoded = self.schema_or(kind, message, path)
@@ -313,7 +313,7 @@ _SCALARS: dict[str, Callable[[wire.Value | None], Json]] = {
     "double": _double,
     "bytes": lambda value: None if value is None else b64encode(_message(value)).decode(),
 }
-_CUSTOM_JSON: dict[str, Callable[[memoryview], Json]] = {
+CUSTOM_JSON: dict[str, Callable[[memoryview], Json]] = {
     "meta/v1.Time": _time,
     "meta/v1.MicroTime": _micro_time,
     "meta/v1.Duration": _duration,
