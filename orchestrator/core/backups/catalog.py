@@ -6,7 +6,6 @@ its snapshot file has the recorded size.
 This module also chooses the members from which a new backup is taken, and checks a backup against its metadata.
 """
 
-import posixpath
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
@@ -465,15 +464,6 @@ Its arguments are the backups, the cluster's name, the location's name, the comm
 current time. If the newest backup is faulty, ``newest_good_backup`` falls back to an older one, whereas
 ``require_newest_good`` raises an error.
 """
-
-
-def archive_directory(address: str) -> str:
-    """Return the directory that contains the archive at ``address``, as a value for `--snapshot`.
-
-    That value selects the newest backup in the directory, which is the backup that was taken with the archive.
-    """
-    first = address.partition(f"{SECRETS_SUFFIX}, ")[0]  # a schedule saves one archive for each host
-    return f"{posixpath.dirname(first)}/"
 
 
 class NameTakenError(OrchestratorError):

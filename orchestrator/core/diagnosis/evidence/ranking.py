@@ -15,7 +15,6 @@ _MAX_LEADS = 4
 _MAX_OF_ONE_RANK = 3
 _MAX_OF_ONE_FILE = 2
 _MAX_BESIDE_CAUSE = 2
-_DAY_S = 24 * 3600
 
 
 def weigh_evidence(traces: Traces, said: str, *, has_cause: bool) -> tuple[Indication, ...]:
