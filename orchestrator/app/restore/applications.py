@@ -151,15 +151,15 @@ async def _add_live_objects(
                 scan.outlines.decrypt = found.decrypt
         live.decrypt = scan.outlines.decrypt
         live.verify = verify_whole
-    unread_count = _count_unread_pods(scan.outlines, evidence.objects, costing)
-    forecast_input = replace(forecast_input, evidence=evidence, unread_changed_pods=unread_count)
+    forecast_input = replace(forecast_input, evidence=evidence)
     forecast_input = with_earlier_restore(forecast_input, costing.cost, open_restore(checked))
     member = own.get(costing.cost.compared_with)
     if evidence.objects and member and evidence.is_from_member and may_keep_pods(forecast_input):
-        successors = await read_successors(cluster, member, costing, scan.outlines, evidence.objects)
-        evidence = replace(forecast_input.evidence, objects=evidence.objects.with_changes(successors))
+        live, unread_newer = await read_successors(cluster, member, costing, scan.outlines, evidence.objects)
+        evidence = replace(forecast_input.evidence, objects=live, unread_successors=unread_newer)
         forecast_input = replace(forecast_input, evidence=evidence)
-    return _skip_departed(cluster, forecast_input)
+    unread_changed = _count_unread_pods(scan.outlines, evidence.objects, costing)
+    return _skip_departed(cluster, replace(forecast_input, unread_changed_pods=unread_changed))
 
 
 def _skip_departed(cluster: Cluster, forecast_input: ForecastInput) -> ForecastInput:

@@ -3,10 +3,10 @@
 import asyncio
 import re
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache, partial
-from itertools import chain
+from itertools import batched, chain, islice
 
 from orchestrator.app.restore.checks import CheckedRestore
 from orchestrator.app.restore.cost import DetailedCost
@@ -37,6 +37,7 @@ _MAX_RESIZE_CANDIDATES = 256
 _MAX_WRITABLE_VALUES = 256
 """The number of changed objects that are read only to see whether a Job could have made the change."""
 _OPTIONAL_READ_S = 10
+_CONCURRENT_PAGES = 4
 _NUMBERED = re.compile(r".*-\d+")
 _SCHEDULED = re.compile(r".*-(\d{8}|\d{10})-[a-z0-9]{5}")
 
@@ -134,10 +135,29 @@ async def _read_changes(
     for key, change in costing.writable_changes.items():  # an unread object counts as changed
         values[key] = None if change is ChangeKind.DELETED else b""
     candidates += _rewritten_by_jobs(snapshot, costing)[:_MAX_WRITABLE_VALUES]
-    with suppress(ResponseError, TimeoutError):  # the plan reports unread pods
-        async with asyncio.timeout(_OPTIONAL_READ_S):
-            values |= await read_live_values(cluster, member, candidates, costing.cost.live_revision)
+    values |= await _read_optional(cluster, member, candidates, costing.cost.live_revision)
     return snapshot.with_changes(values)
+
+
+async def _read_optional(
+    cluster: Cluster, member: HostFacts, keys: Sequence[bytes], revision: int
+) -> dict[bytes, bytes | None]:
+    """Return the values that arrive in time. The plan reports the pods that are missing."""
+    if len(keys) > VALUES_PER_PAGE:
+        cluster.reporter.note(f"reading {len(keys):,} more changed objects from {member.host}")
+    values: dict[bytes, bytes | None] = {}
+    pages = batched(keys, VALUES_PER_PAGE, strict=False)
+
+    async def read(own_pages: Iterable[Sequence[bytes]]) -> None:
+        with suppress(ResponseError):
+            for page in own_pages:
+                values.update(await read_live_values(cluster, member, page, revision))
+
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_OPTIONAL_READ_S):
+            await read(islice(pages, 1))  # it matters most, so it does not share a slow link with other pages
+            await asyncio.gather(*(read(pages) for _ in range(_CONCURRENT_PAGES)))
+    return values
 
 
 def _rewritten_by_jobs(snapshot: OutlineStore, costing: DetailedCost) -> list[bytes]:
@@ -165,22 +185,19 @@ def _is_worth_reading(prefix: bytes, etcd_key: bytes, change: ChangeKind) -> boo
 
 async def read_successors(
     cluster: Cluster, member: HostFacts, costing: DetailedCost, snapshot: OutlineStore, live: OutlineStore
-) -> dict[bytes, bytes | None]:
-    """Read as many as the time allows. The others restart."""
+) -> tuple[OutlineStore, int]:
+    """Return ``live`` with as many of them as the time allows, and the number of the others, which restart."""
     pods = defaultdict(list)
     start = snapshot.etcd_key("Pod", "")
-    for key, change in (costing.outlined_changes or {}).items():
+    changes = costing.outlined_changes or {}
+    for key, change in changes.items():
         if key.startswith(start):
             pods[change].append(key.removeprefix(start).decode(errors="replace"))
     names = possible_successors(snapshot, pods[ChangeKind.CREATED], pods[ChangeKind.DELETED], pods[ChangeKind.CHANGED])
     keys = [snapshot.etcd_key("Pod", name) for name in names if live.shares(snapshot, "Pod", name)]
-    values: dict[bytes, bytes | None] = {}
-    with suppress(ResponseError, TimeoutError):
-        async with asyncio.timeout(_OPTIONAL_READ_S):
-            for first in range(0, len(keys), VALUES_PER_PAGE):
-                page = keys[first : first + VALUES_PER_PAGE]
-                values |= await read_live_values(cluster, member, page, costing.cost.live_revision)
-    return values
+    values = await _read_optional(cluster, member, keys, costing.cost.live_revision)
+    unread_count = sum(changes.get(key) is ChangeKind.CREATED for key in keys if key not in values)
+    return live.with_changes(values), unread_count
 
 
 def open_restore(checked: CheckedRestore) -> str | None:

@@ -386,6 +386,8 @@ def _unknowns(forecast_input: ForecastInput, groups: PodGroups, silent_nodes: Se
         yield f"unknown: what runs on {join_names(nodes)} ({reason})"
     if unwatched := unwatched_stateful_sets(forecast_input, groups):
         yield f"unknown: whether a pod of {join_names(unwatched)} will run twice, on a Node not in the inventory"
+    if count := forecast_input.evidence.unread_successors:
+        yield f"{pluralize(count, 'newer pod')} could not be read in time, and will restart even if only moved"
     if count := forecast_input.unread_changed_pods:
         yield f"unknown: whether a resize will be reverted in {pluralize(count, 'changed pod')} (too slow to read)"
     if unreadable := _describe_unreadable(forecast_input):

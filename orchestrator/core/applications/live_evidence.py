@@ -45,6 +45,7 @@ class LiveEvidence:
         lacks_room: Whether the objects are missing only because the laptop has no room for etcd's database.
         may_be_restored: Whether an earlier restore may have replaced the live data since the snapshot.
         rolled_back: In a rollback, what its restore had restored. Only what has happened since counts.
+        unread_successors: How many newer pods may have only moved, but were not read in time.
     """
 
     objects: OutlineStore | None = None
@@ -54,6 +55,7 @@ class LiveEvidence:
     lacks_room: bool = False
     may_be_restored: bool = False
     rolled_back: RestoredObjects | None = None
+    unread_successors: int = 0
 
     def current(self, objects: OutlineStore) -> Self:
         return replace(self, objects=objects, freshness=Freshness.CURRENT, reason=None)

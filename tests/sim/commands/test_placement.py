@@ -1,11 +1,13 @@
 """Nodes and pods keep changing after the plan: during its confirmation, its staging, or until it is applied."""
 
 import asyncio
+from base64 import b64decode
 
 import pytest
 
 from tests.sim.commands.shop import AWAY, DISK, HOME, Shop, ready_status
 from tests.sim.commands.site import simulate
+from tests.sim.probes import PROBES
 from tests.unit.core.applications.objects import stored, workload
 
 SECRET = "a value that no plan may store"
@@ -94,14 +96,55 @@ def test_a_pod_that_moves_to_an_unlisted_node_after_the_plan_terminates_before_i
     simulate(story)
 
 
-def test_the_successor_of_an_evicted_pod_is_read_and_stays():
-    def replica(suffix, status):
-        spec = {"nodeName": "unlisted", "serviceAccountName": "web"}
-        return stored("Pod", f"shop/web-1-{suffix}", spec, status, owner="ReplicaSet web-1")
+def replica(suffix, status):
+    spec = {"nodeName": "unlisted", "serviceAccountName": "web"}
+    return stored("Pod", f"shop/web-1-{suffix}", spec, status, owner="ReplicaSet web-1")
 
+
+def add_deployment(shop):
+    shop.add(stored("Node", "unlisted", {}, {"allocatable": {"pods": "110"}}), stored("ServiceAccount", "shop/web"))
+    shop.add(workload("Deployment", "web"), stored("ReplicaSet", "shop/web-1", owner="Deployment web"))
+
+
+@pytest.mark.parametrize(("page_s", "broken_pod", "unread"), [(3, None, 0), (4, None, 6), (11, None, 16), (1, 5, 2)])
+def test_the_plan_counts_the_moved_pods_that_it_could_not_read(page_s, broken_pod, unread):
+    """Eight pages: the first is read alone, and the others four at a time."""
+
+    def place(shop, letter):
+        shop.others.clear()
+        add_deployment(shop)
+        shop.add(*(replica(f"{letter}{number:04}", ready_status(1000)) for number in range(16)))
+
+    async def story(site):
+        read_values = PROBES["observe/live_values.sh"]
+
+        async def read_slowly(world, host, call):
+            keys = b"".join(map(b64decode, call.args)).decode()
+            if "web-1-c" in keys:
+                await asyncio.sleep(page_s)
+            if broken_pod and f"web-1-c{broken_pod:04}" in keys:
+                return 1
+            return await read_values(world, host, call)
+
+        site.patch.setitem(PROBES, "observe/live_values.sh", read_slowly)
+        site.patch.setattr("orchestrator.app.restore.live_state.VALUES_PER_PAGE", 2)
+        await site.change(lambda shop: place(shop, "b"))
+        await site.back_up()
+        await site.change(lambda shop: place(shop, "c"))
+
+        plan = (await site.restore()).plan
+
+        assert len(plan.placement.kept_pods) == 16 - unread
+        lines = [line for line in plan.applications.unknown if "newer pods" in line]
+        expected = f"{unread} newer pods could not be read in time, and will restart even if only moved"
+        assert lines == ([expected] if unread else [])
+
+    simulate(story)
+
+
+def test_the_successor_of_an_evicted_pod_is_read_and_stays():
     def deploy(shop):
-        shop.add(stored("Node", "unlisted", {}, {"allocatable": {"pods": "110"}}), stored("ServiceAccount", "shop/web"))
-        shop.add(workload("Deployment", "web"), stored("ReplicaSet", "shop/web-1", owner="Deployment web"))
+        add_deployment(shop)
         shop.add(replica("bbbbb", ready_status(1000)))
 
     def evict(shop):
