@@ -57,7 +57,7 @@ def _fallback_by_markers(plan: Plan, phase: PhaseName, *, has_started: bool | No
         return command
     if has_started is None:
         return suggest_command("status", plan.run)
-    return fallback_command(plan, PhaseName.START if has_started else PhaseName.CLAIM)
+    return fallback_command(plan, PhaseName.START if has_started else plan.phases[0].name)
 
 
 def explain_fallback(step: NextStep) -> str:
