@@ -7,7 +7,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
-from orchestrator.core.replay.rollbacks import REPLACING_STEPS, Reports, Rollback, parse_rollbacks
+from orchestrator.core.replay.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
 
 
 async def find_rollbacks(cluster: Cluster, masters: Mapping[str, HostFacts]) -> tuple[Rollback, ...]:
@@ -15,12 +15,12 @@ async def find_rollbacks(cluster: Cluster, masters: Mapping[str, HostFacts]) -> 
     runs = {change.run for change in changes if change.step in REPLACING_STEPS}
     if len(runs) < 2:  # a restore and its rollback
         return ()
-    return tuple(parse_rollbacks({run: await _query_run(cluster, masters, run) for run in sorted(runs)}))
+    return tuple(rollbacks_among({run: await _query_run(cluster, masters, run) for run in sorted(runs)}))
 
 
-async def _query_run(cluster: Cluster, hosts: Collection[str], run: str) -> Reports:
+async def _query_run(cluster: Cluster, hosts: Collection[str], run: str) -> list[DataSwap]:
     queries = []
     for host in hosts:
         values = {"state": cluster.inventory.host(host).paths.state, "run": run}
         queries.append(cluster.query(host, Script(file="observe/run.sh", values=values)))
-    return [parse_facts(output.text) for output in await asyncio.gather(*queries)]
+    return [read_data_swap(parse_facts(output.text)) for output in await asyncio.gather(*queries)]

@@ -18,8 +18,13 @@ from orchestrator.core.runs.timeline import event_time, marker_events
 
 REPLACING_STEPS = (StepName.COMMIT_PLACE, StepName.COMMIT_SCHEDULE, StepName.COMMIT_SWAP)
 
-Reports = Sequence[Mapping[str, str]]
-"""What each master's `observe/run.sh` has printed about one run."""
+
+@dataclass(frozen=True, slots=True)
+class DataSwap:
+    """When a run began to replace one master's data, if it did, and which run has undone it."""
+
+    replaced_s: float | None
+    undone_by: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,25 +39,22 @@ class Rollback:
         return self.from_s < time_s <= self.until_s
 
 
-def parse_rollbacks(reports_by_run: Mapping[str, Reports]) -> Iterator[Rollback]:
-    replaced_s = {run: _replaced_at(reports) for run, reports in reports_by_run.items()}
+def read_data_swap(facts: Mapping[str, str]) -> DataSwap:
+    """Read the output of `observe/run.sh`."""
+    events = marker_events("", facts.get("times", ""), ())
+    times_s = [event_time(event) for event in events if step_name(event["step"].removesuffix("/")) in REPLACING_STEPS]
+    return DataSwap(min(filter(None, times_s), default=None), parse_run(facts.get("undone", "")))
+
+
+def rollbacks_among(reports_by_run: Mapping[str, Sequence[DataSwap]]) -> Iterator[Rollback]:
+    """Take the masters' median time for each run, because a late master replaces its data afterwards."""
+    replaced_s = {}
     for run, reports in reports_by_run.items():
-        for undo in {parse_run(report.get("undone", "")) for report in reports}:
-            from_s = replaced_s[run]
-            until_s = replaced_s.get(undo)
-            if from_s and until_s:
-                yield Rollback(undo, from_s, until_s)
-
-
-def _replaced_at(reports: Reports) -> float | None:
-    """Return when a run began to replace the data. A late master does that afterwards, so no single one decides."""
-    times_s = []
-    for report in reports:
-        events = marker_events("", report.get("times", ""), ())
-        replacing = [event for event in events if step_name(event["step"].removesuffix("/")) in REPLACING_STEPS]
-        if replacing:
-            times_s.append(min(event_time(event) or 0 for event in replacing))
-    return median_low(times_s) if times_s else None
+        if times_s := [report.replaced_s for report in reports if report.replaced_s]:
+            replaced_s[run] = median_low(times_s)
+    for run, from_s in replaced_s.items():
+        for undo in replaced_s.keys() & {report.undone_by for report in reports_by_run[run]}:
+            yield Rollback(undo, from_s, replaced_s[undo])
 
 
 def rollback_of(backup: StoredBackup, rollbacks: Iterable[Rollback]) -> Rollback | None:

@@ -7,7 +7,7 @@ import pytest
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
-from orchestrator.core.replay.rollbacks import Rollback, parse_rollbacks, without_rolled_back
+from orchestrator.core.replay.rollbacks import Rollback, read_data_swap, rollbacks_among, without_rolled_back
 from orchestrator.core.text import format_utc
 from orchestrator.errors import suggest_command
 from tests.support.builders import masters, snapshot_facts
@@ -32,7 +32,8 @@ def at(time_s):
 
 
 def report(step, time_s, undone=""):
-    return {"times": f"{START_S} claim.take/1/started\n{START_S + time_s} {step}/1/started", "undone": undone}
+    times = f"{START_S} claim.take/1/started\n{START_S + time_s} {step}/1/started"
+    return read_data_swap({"times": times, "undone": undone})
 
 
 @pytest.mark.parametrize(
@@ -66,16 +67,16 @@ def test_wal_tells_in_which_history_a_revision_or_a_deletion_is(point, passed_s,
 def test_markers_show_every_kind_of_rollback_despite_a_late_master(restoring, undoing):
     reports = {
         RESTORE: [report(restoring, time_s, UNDO) for time_s in (100, 100, 180)],
-        UNDO: [report(undoing, 200), report(undoing, 900), {}],
+        UNDO: [report(undoing, 200), report(undoing, 900), read_data_swap({})],
     }
-    assert list(parse_rollbacks(reports)) == [ROLLBACK]
+    assert list(rollbacks_among(reports)) == [ROLLBACK]
 
 
 def test_neither_an_abort_nor_a_second_restore_is_a_rollback():
     aborted = {RESTORE: [report("commit.place", 100, UNDO)], UNDO: [report("commit.unplace", 200)]}
     restored_twice = {RESTORE: [report("commit.place", 100)], UNDO: [report("commit.place", 200)]}
-    assert not list(parse_rollbacks(aborted))
-    assert not list(parse_rollbacks(restored_twice))
+    assert not list(rollbacks_among(aborted))
+    assert not list(rollbacks_among(restored_twice))
 
 
 def test_check_considers_rolled_back_data_only_if_there_is_no_other():
