@@ -35,6 +35,7 @@ from orchestrator.core.verification.api_queries import (
 )
 from orchestrator.core.verification.evidence import Evidence
 from orchestrator.core.verification.old_pods import RESTART_OLD_PODS, OldPods, find_old_pods, pod_age_queries, read_ages
+from orchestrator.core.verification.renewals import RenewalWatch
 from orchestrator.errors import HaltedError, UnverifiedError
 
 VERIFY_LABEL = "verify"
@@ -122,8 +123,12 @@ async def query_api_servers(
         counted = {server.host: server for server in earlier.answers}
     for host in scripts.keys() & counted.keys():
         scripts[host] = without_counts(scripts[host])
+    live = await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s)
+    if not liveness_failures(plan, live, verified_hash, is_final=True):
+        stalled = await _find_stalled(cluster, scripts, earlier.answers if earlier else (), live)
+        live = tuple(server.with_stalled(stalled) for server in live)
     responses = []
-    for server in await _poll_until_live(cluster, plan, scripts, verified_hash, wait_s):
+    for server in live:
         if server.host in counted:
             responses.append(server.with_counts_from(counted[server.host]))
         else:
@@ -151,6 +156,26 @@ async def _poll_until_live(
         if server_failures(plan, responses):
             responses = await _query_all(cluster, scripts)
     return responses
+
+
+async def _find_stalled(
+    cluster: Cluster,
+    scripts: Mapping[str, Script],
+    earlier: Sequence[ApiServerResponses],
+    latest: Sequence[ApiServerResponses],
+) -> tuple[str, ...]:
+    """Return the controllers that do not renew their Leases. The readings of the two checks usually settle that."""
+    watch = RenewalWatch()
+    watch.add(server.leases for server in earlier)
+    watch.add(server.leases for server in latest)
+    deadline_s = cluster.clock.monotonic() + watch.patience_s
+    brief = {server.host: without_counts(without_watch(scripts[server.host])) for server in latest if server.leases}
+    while watch.unconfirmed and cluster.clock.monotonic() < deadline_s and not cluster.stop.requested:
+        cluster.reporter.waiting(VERIFY_LABEL, dict.fromkeys(sorted(watch.unconfirmed), "no renewal of its lease yet"))
+        await cluster.clock.sleep(SERVED_POLL_S)
+        newer = await _query_all(cluster, brief, show_progress=False)
+        watch.add(server.leases for server in newer)
+    return tuple(sorted(watch.unconfirmed))
 
 
 async def evaluate_with_recounts(
@@ -207,7 +232,7 @@ async def _query(cluster: Cluster, host: str, script: Script) -> ApiServerRespon
         if host not in cluster.remotes:  # there never was a connection, so a retry cannot help
             return ApiServerResponses(host=host, unasked=f"the probe failed: {output.reason}")
         return ApiServerResponses(host=host, fault=f"the probe failed: {output.reason}")
-    return read_api_responses(host, output.text)
+    return read_api_responses(host, output.text, cluster.clock.monotonic())
 
 
 def api_error(served: ApiCheckResult | None, kubectl: KubectlCommand) -> UnverifiedError | None:

@@ -92,7 +92,7 @@ class ResultDocument(Document):
         etcd_outage_s: The part of the outage during which etcd was down, or null if an earlier attempt stopped etcd.
         paused_s: The time spent waiting for the persistent volumes to be restored. It does not count as outage.
         dwell_s: The time spent in fixed waits, which confirm that stopped services stay down.
-        total_s: The duration of the whole command.
+        total_s: The duration of the whole command, without the prompts before the run.
         members: The name of each master's etcd member, by host.
         left_out: The masters that the operator excluded from the run.
         late_masters: The masters that the run has skipped, and that `resume` still has to restore.

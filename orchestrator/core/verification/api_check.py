@@ -350,7 +350,7 @@ def _stale_watches(checked: Sequence[ApiServerResponses], excluded_nodes: set[st
 def _idle_leaders(
     plan: Plan, checked: Sequence[ApiServerResponses], verified_hash: VerifiedHash | None
 ) -> Iterator[ApiFailure]:
-    """Yield a failure for each controller that has not renewed its leader lease since the restore.
+    """Yield a failure for each controller that has not renewed its leader lease since the restore, or has stalled.
 
     A controller without a lease is skipped, because it runs without leader election.
     """
@@ -361,8 +361,12 @@ def _idle_leaders(
         revisions = [revision for revision in reported if revision is not None]
         if revisions and max(revisions) <= since:
             problem = f"{name} has not renewed its lease since etcd started"
-            remedy = f"read the log of {name} on the masters"
-            yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=_SHOW_LEASES)
+        elif any(name in server.stalled for server in checked):
+            problem = f"{name} has taken its lease, but does not renew it, as if it exits at every start"
+        else:
+            continue
+        remedy = f"run `check`, which reads the log of {name} on the masters"
+        yield ApiFailure(host="", what=problem, remedy=remedy, kubectl=_SHOW_LEASES)
 
 
 def _count_mismatches(

@@ -19,11 +19,15 @@ from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.text import printable, to_int
 from orchestrator.core.timeouts import COUNT_OBJECTS_S, LEADERS_QUERY_S, RENEWAL_S
+from orchestrator.core.times import to_unix_time
+from orchestrator.core.verification.renewals import LeaseReading
 from orchestrator.frozen import Frozen
 from orchestrator.kubernetes.registry import NOT_SERVED, api_resource
 
 API_READY_SCRIPT = "api/is_ready.sh"
 """The script with which a plan waits for an API server. The queries here reuse its port and addresses."""
+
+_USUAL_LEASE_S = 15
 
 _SELF_MANAGED_NAMES = """
 certificatesigningrequests controllerrevisions csinodes csistoragecapacities endpoints endpointslices events ipaddresses
@@ -52,6 +56,7 @@ class ApiServerResponses(Frozen):
         nodes: The status of each Node, as kubectl shows it.
         leaders: For the controller-manager and the scheduler, the revision at which the leader lease was last written,
             0 if it is released, or null if there is no such lease.
+        stalled: The controllers of which no process has renewed its lease between two readings.
     """
 
     host: str
@@ -64,6 +69,8 @@ class ApiServerResponses(Frozen):
     renewed: tuple[str, ...] = ()
     nodes: dict[str, str] = Field(default_factory=dict)
     leaders: dict[str, int | None] = Field(default_factory=dict)
+    stalled: tuple[str, ...] = ()
+    leases: dict[str, LeaseReading] = Field(default_factory=dict, exclude=True)
 
     @property
     def is_ready(self) -> bool:
@@ -77,7 +84,10 @@ class ApiServerResponses(Frozen):
 
     def with_renewals_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
         """Return a copy with the lease renewals of ``earlier``. Use this if the latest query ran without a watch."""
-        return replace(self, renewed=earlier.renewed)
+        return replace(self, renewed=earlier.renewed, stalled=earlier.stalled)
+
+    def with_stalled(self, controllers: tuple[str, ...]) -> ApiServerResponses:
+        return replace(self, stalled=controllers)
 
     def with_counts_from(self, earlier: ApiServerResponses) -> ApiServerResponses:
         """Return a copy with the object counts of ``earlier``. Use this if the latest query counted nothing."""
@@ -180,7 +190,7 @@ def expected_counts(plan: Plan) -> dict[str, int]:
 # --- Responses ----------------------------------------------------------------------------------------------
 
 
-def read_api_responses(host: str, output: str) -> ApiServerResponses:
+def read_api_responses(host: str, output: str, read_s: float = 0) -> ApiServerResponses:
     """Parse the output of `observe/api.sh` on one host. Unreadable parts are left out."""
     facts = parse_facts(output)
     responses = ApiServerResponses(
@@ -196,12 +206,16 @@ def read_api_responses(host: str, output: str) -> ApiServerResponses:
     if status != "200" or nodes is None:
         return replace(responses, fault=f"no list of nodes (HTTP {status or '000'})")
     leases = {"kube-controller-manager": facts.get("controller_manager"), "kube-scheduler": facts.get("scheduler")}
-    leaders = {}
+    leaders: dict[str, int | None] = dict.fromkeys(leases)
+    readings = {}
     for name, text in leases.items():
         try:
-            leaders[name] = None if text is None else _lease_revision(text)
+            reading = None if text is None else _read_lease(text, read_s)
         except LookupError:
             return replace(responses, fault=f"cannot read the lease of {name}")
+        if reading:
+            leaders[name] = reading.revision
+            readings[name] = reading
     return replace(
         responses,
         counts=dict(_object_counts(facts.get("counts", ""))),
@@ -209,6 +223,7 @@ def read_api_responses(host: str, output: str) -> ApiServerResponses:
         renewed=tuple(facts.get("renewed", "").split()),
         nodes=nodes,
         leaders=leaders,
+        leases=readings,
     )
 
 
@@ -234,16 +249,23 @@ def _list_errors(text: str) -> Iterable[tuple[str, str]]:
             yield resource, printable(f"HTTP {status or '000'} {message}".strip()[:420])
 
 
-def _lease_revision(body: str) -> int | None:
-    """Return the revision of the lease in a response, or None if there is no such lease. Raises LookupError."""
+def _read_lease(body: str, read_s: float) -> LeaseReading | None:
+    """Return the lease in a response, or None if there is no such lease. Raises LookupError."""
     lease = single_object(body)
-    match lease:
-        case {"spec": {"holderIdentity": ""}}:  # the run's own write is not a renewal
-            return 0
+    if lease is None:
+        return None
     try:
-        return None if lease is None else int(lease["metadata"]["resourceVersion"])
-    except (ValueError, TypeError) as error:
-        raise LookupError("its resourceVersion is not a number") from error
+        spec = lease.get("spec", {})
+        is_released = spec.get("holderIdentity") == ""  # the run's own write is not a renewal
+        return LeaseReading(
+            holder=spec.get("holderIdentity", ""),
+            revision=0 if is_released else int(lease["metadata"]["resourceVersion"]),
+            duration_s=spec.get("leaseDurationSeconds", _USUAL_LEASE_S),
+            renewed_s=to_unix_time(spec["renewTime"]) if spec.get("renewTime") else None,
+            read_s=read_s,
+        )
+    except (ValueError, TypeError, AttributeError) as error:
+        raise LookupError("it is not a Lease") from error
 
 
 def single_object(body: str) -> dict[str, Any] | None:

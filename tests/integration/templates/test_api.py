@@ -17,6 +17,7 @@ import pytest
 
 from harness.certificates import CertificateAuthority
 from orchestrator.core.verification.api_queries import ApiServerResponses, read_api_responses
+from orchestrator.core.verification.renewals import LeaseReading
 from tests.integration.templates.host import RUN, FakeHost, tree
 from tests.integration.templates.https import OLD_CURL, https_server
 
@@ -200,6 +201,7 @@ def test_api_server_reports_counts_nodes_and_leases(host: FakeHost, server: Serv
         renewed=("m1", "w1"),
         nodes=NODES,
         leaders={"kube-controller-manager": None, "kube-scheduler": 871},
+        leases={"kube-scheduler": LeaseReading(holder="", revision=871, duration_s=15)},
     )
 
 

@@ -14,7 +14,8 @@ from orchestrator.app.runs.execute import wait_for_leaders
 from orchestrator.app.runs.served import ControlPlaneCheck, query_api_servers
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.outcome import Command, Failure, Output
-from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.core.text import format_utc
+from orchestrator.core.verification.api_check import ApiCheckResult, liveness_failures
 from orchestrator.core.verification.api_queries import ApiServerResponses
 from orchestrator.distros import KUBLR
 from orchestrator.ports import Remote
@@ -48,7 +49,7 @@ class StartingHost:
         nodes = json.dumps({"columnDefinitions": columns, "rows": [{"cells": [name, status]} for name in names]})
         watches = dict(command.values)["seconds"] != "0"
         self.watch_count += watches
-        revision = 10**12 if self.query_count >= self.leads_at else 0
+        revision = 10**12 + self.query_count if self.query_count >= self.leads_at else 0
         facts = {
             "readyz": "ok",
             "nodes": f"{nodes}\n200",
@@ -97,15 +98,15 @@ def test_polling_continues_until_node_is_ready() -> None:
     fakes = Fakes()
     responses, unreachable = fakes.poll(60)
     assert responses.nodes == {"master-1": "Ready"}
-    assert fakes.host.query_count == 3
+    assert fakes.host.watch_count == 3
     assert unreachable == ApiServerResponses(host="master-2", unasked="the probe failed: no route")
 
 
 def test_renewals_are_not_awaited_again_while_only_a_controller_is_missing() -> None:
     fakes = Fakes(StartingHost(ready_at=2, leads_at=5))
     responses, _ = fakes.poll(60)
-    assert (fakes.host.query_count, fakes.host.watch_count) == (5, 2)
-    assert (responses.renewed, responses.leaders["kube-scheduler"]) == (("master-1",), 10**12)
+    assert (fakes.host.query_count, fakes.host.watch_count) == (6, 2)
+    assert (responses.renewed, responses.leaders["kube-scheduler"]) == (("master-1",), 10**12 + 5)
 
 
 def test_node_that_appears_in_last_round_is_watched() -> None:
@@ -182,3 +183,63 @@ def test_late_master_is_not_queried() -> None:
 
     assert asyncio.run(ControlPlaneCheck(cluster, plan()).run(None, frozenset({"master-2"}))) is None
     assert late.query_count == 0
+
+
+@dataclass
+class ElectingHost:
+    """Its scheduler has these terms as the leader: when each begins, and how long it goes on renewing."""
+
+    clock: Clock
+    terms: list[tuple[float, float]]
+    period_s: int = 2
+    duration_s: int = 15
+
+    async def query(self, command: Command) -> Output:
+        began_s, lasts_s = max(term for term in self.terms if term[0] <= self.clock.now)
+        renewed_s = began_s + min(self.clock.now - began_s, lasts_s) // self.period_s * self.period_s
+        spec = {"holderIdentity": f"m_{began_s}", "leaseDurationSeconds": self.duration_s}
+        spec["renewTime"] = format_utc(10**9 + renewed_s)
+        lease = {"kind": "Lease", "metadata": {"resourceVersion": 10**12 + int(renewed_s)}, "spec": spec}
+        nodes = json.dumps({"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []})
+        return Output(
+            0, facts_text({"readyz": "ok", "nodes": f"{nodes}\n200", "scheduler": json.dumps(lease)}).encode()
+        )
+
+
+def after_both_checks(terms, workers_s, **pace):
+    """Return the last check's failures, and how long it has waited."""
+    clock = Clock()
+    cluster = Fakes(ElectingHost(clock, terms, **pace), clock).cluster()
+    first = ControlPlaneCheck(cluster, plan())
+    assert asyncio.run(first.run(None, frozenset())) is None
+    assert clock.now == 0, "the workers do not wait"
+    clock.now = workers_s
+    responses = asyncio.run(query_api_servers(cluster, plan(), None, 60, first.result))
+    return [failure.what for failure in liveness_failures(plan(), responses, None)], clock.now - workers_s
+
+
+@pytest.mark.parametrize("workers_s", [0, 1, 10, 19, 300])
+@pytest.mark.parametrize("restart_s", [15, 18, 1000])
+def test_controller_that_exits_after_taking_its_lease_is_not_running(workers_s, restart_s):
+    terms = [(began_s, 1) for began_s in range(0, 1000, restart_s)]
+    failures, waited_s = after_both_checks(terms, workers_s)
+    assert failures == ["kube-scheduler has taken its lease, but does not renew it, as if it exits at every start"]
+    assert waited_s == 30
+
+
+def test_last_renewal_before_an_exit_does_not_count():
+    assert after_both_checks([(0, 3)], workers_s=12)[0]
+
+
+@pytest.mark.parametrize(
+    ("terms", "workers_s", "pace", "waited_s"),
+    [
+        pytest.param([(0, 999)], 11, {}, 0, id="the usual readings suffice"),
+        pytest.param([(0, 999)], 0, {}, 2, id="two quick readings"),
+        pytest.param([(0, 4), (20, 999)], 60, {}, 2, id="a new leader between them"),
+        pytest.param([(0, 0), (20, 999)], 0, {}, 22, id="a new leader after them"),
+        pytest.param([(0, 999)], 0, {"period_s": 40, "duration_s": 137}, 40, id="a slow election"),
+    ],
+)
+def test_working_controller_passes_as_soon_as_it_renews(terms, workers_s, pace, waited_s):
+    assert after_both_checks(terms, workers_s, **pace) == ([], waited_s)
