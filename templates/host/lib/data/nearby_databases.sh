@@ -85,8 +85,11 @@ stat_files() { # SECONDS FIND_ARGUMENT...
 contains() { grep -qzaF -e "$2" "$1"; } # FILE TEXT: -z keeps a long run of empty pages from being one line in memory.
 
 # is_unstarted_restore MEMBER: `snapshot restore` writes a snapshot at term 1 whose index is the number of members, and a
-# WAL of a few hundred bytes. A member that serves Kubernetes exceeds 4 KiB within seconds.
+# WAL of a few hundred bytes. A member that serves Kubernetes exceeds 4 KiB within seconds. Damage may leave
+# zeros too, but then the WAL lacks its beginning, or goes on after them.
 is_unstarted_restore() (
     set -- "$1/wal/0000000000000000-0000000000000000.wal" "$1"/snap/0000000000000001-000000000000000?.snap
-    [ -f "$1" ] && [ -f "$2" ] && [ -z "$(head -c 8192 "$1" | tail -c +4097 | tr -d '\000')" ]
+    [ -f "$1" ] && [ -f "$2" ] || exit 1
+    [ "$(head -c 8 "$1" | tr -d '\000' | wc -c)" -gt 0 ] || exit 1
+    [ "$(head -c 1048576 "$1" | tail -c +4097 | tr -d '\000' | wc -c)" -eq 0 ]
 )
