@@ -21,6 +21,7 @@ from orchestrator.core.backups.foreign import (
     may_be_cron_snapshot,
     promising,
     skip_by_name,
+    without_a_cluster,
 )
 from orchestrator.core.backups.locations import HostLocation, LocalLocation, Location, parent_of, parse_location
 from orchestrator.core.diagnosis.observed import Observations
@@ -68,8 +69,11 @@ async def read_cron_backups(
         list(by_address),
         lambda address: _read(cluster, by_address[address]),
         limit_s,
-        lambda snapshot: is_our_snapshot(observations, snapshot) is not False,
+        lambda snapshot: snapshot.has_namespaces and is_our_snapshot(observations, snapshot) is not False,
     )
+    for address, skip in without_a_cluster(found).items():
+        del found[address]
+        skipped.append(skip)
     for line in describe_skipped(promising(skipped)):
         Session.on(cluster).warn(f"skipped {line}")
     return {address: describe_foreign(observations, by_address[address], found[address]) for address in found}

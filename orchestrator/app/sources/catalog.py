@@ -30,6 +30,7 @@ from orchestrator.core.backups.catalog import (
     newest_good_backup,
 )
 from orchestrator.core.backups.foreign import (
+    ForeignSnapshot,
     Skipped,
     SnapshotLikelihood,
     Survey,
@@ -37,6 +38,7 @@ from orchestrator.core.backups.foreign import (
     newest_of_each_cluster,
     order_by_content,
     promising,
+    without_a_cluster,
 )
 from orchestrator.core.backups.locations import (
     HostLocation,
@@ -276,22 +278,33 @@ async def _newest_in_directory(directory: Location, session: Session, pick: Back
     candidates = survey.foreign_candidates()
     if not candidates:
         return _announce_choice(session, *_pick_from(survey, directory, name, cluster, pick, session.reporter))
-    direct = [file for file in candidates if "/" not in file]
+    read: dict[str, ForeignSnapshot] = {}
+    unread: list[Skipped] = []
+    if sum("/" not in file for file in candidates) != 1:
+        session.reporter.note(f"comparing the snapshots in {directory}")
+        read, unread = await read_in_order(candidates, lambda file: read_foreign(file, directory.child(file), session))
+    others = without_a_cluster(read)
+    files = [file for file in candidates if file not in others]
+    direct = [file for file in files if "/" not in file]
     if len(direct) != 1:
-        raise await _choice_error(directory, candidates, promising(survey.unused(candidates)), session)
-    _warn_skipped(session.reporter, describe_skipped(promising(survey.unused(direct))))
+        read = {file: read[file] for file in files if file in read}
+        skipped = [*unread, *others.values(), *promising(survey.unused(candidates))]
+        raise await _choice_error(directory, files, read, skipped, session)
+    skipped = [*others.values(), *promising(survey.unused([*direct, *others]))]
+    _warn_skipped(session.reporter, describe_skipped(skipped))
     session.reporter.note(f"snapshot: {printable(direct[0])}, the only one in {directory}")
     return directory.child(direct[0])
 
 
 async def _choice_error(
-    directory: Location, files: Sequence[str], skipped: Sequence[Skipped], session: Session
+    directory: Location,
+    files: Sequence[str],
+    read: Mapping[str, ForeignSnapshot],
+    skipped: Sequence[Skipped],
+    session: Session,
 ) -> UsageError:
     """Make the operator choose, because the files may be from another cluster. Suggest the newest intact file."""
-    session.reporter.note(f"comparing the snapshots in {directory}")
-    read, unread = await read_in_order(files, lambda file: read_foreign(file, directory.child(file), session))
-    skipped = [*unread, *skipped]
-    unusable = {skip.name for skip in unread if skip.prospect is SnapshotLikelihood.UNREADABLE}
+    unusable = {skip.name for skip in skipped if skip.prospect is SnapshotLikelihood.UNREADABLE}
     names = order_by_content([file for file in files if file not in unusable], read)
     if not names:
         return UsageError(_with_skipped(f"{directory} has no usable snapshot", skipped))

@@ -53,6 +53,11 @@ class ForeignSnapshot:
         return to_unix_time(renewal) if renewal else 0
 
     @property
+    def has_namespaces(self) -> bool:
+        """Only the keys count, so this holds for encrypted namespaces too."""
+        return "namespaces" in self.facts.stored_with
+
+    @property
     def newness(self) -> tuple[float, int]:
         """A restore resets the revision, so it only decides between snapshots with the same date."""
         return self.date_s, self.facts.revision if self.date_s else 0
@@ -174,6 +179,15 @@ def _with_year_first(names: list[str]) -> list[str]:
         return names
     template = r"\3-\2-\1" if is_day_first else r"\3-\1-\2"
     return [_YEAR_LAST.sub(template, name) for name in names]
+
+
+def without_a_cluster(read: Mapping[str, ForeignSnapshot]) -> dict[str, Skipped]:
+    """Return the snapshots that are no candidates, such as those of a second etcd for Events, by path."""
+    others = [path for path, snapshot in read.items() if not snapshot.has_namespaces]
+    if len(others) == len(read):
+        return {}
+    reason = "it has no namespace, like a second etcd for Events, or an empty one"
+    return {path: Skipped(path, reason, SnapshotLikelihood.UNREADABLE) for path in others}
 
 
 def order_by_content(paths: Sequence[str], read: Mapping[str, ForeignSnapshot]) -> list[str]:

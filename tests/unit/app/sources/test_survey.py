@@ -128,6 +128,25 @@ async def test_lone_snapshot_in_a_subdirectory_is_only_suggested():
     assert (await refusal()).next_step.replaced_value == ("b/", "b/staging/snapshot.db")
 
 
+EVENTS = snapshot_bytes(base_buckets([(b"/registry/events/default/a", b"x")]))
+
+
+@pytest.mark.parametrize("name", ["events.db", "zz.db"])
+@pytest.mark.parametrize("is_encrypted", [False, True])
+async def test_snapshot_of_a_second_etcd_is_no_candidate(name, is_encrypted):
+    encrypted = snapshot_bytes(base_buckets([(b"/registry/namespaces/default", b"k8s:enc:aescbc:v1:key1:x")]))
+    write("main.db", encrypted if is_encrypted else cron_snapshot(1))
+    write(name, EVENTS, modified_s=2)
+    assert await locate() == "b/main.db"
+
+
+async def test_newest_main_snapshot_is_suggested_among_dated_pairs():
+    for day in (1, 2):
+        write(f"2020-01-0{day}/main.db", cron_snapshot(day))
+        write(f"2020-01-0{day}/events.db", EVENTS, modified_s=2)
+    assert (await refusal()).next_step.replaced_value[1] == "b/2020-01-02/main.db"
+
+
 async def test_metadata_decides_in_subdirectories():
     write_own("z/", "prod", 1)
     newest = write_own("a/", "prod", 2)
