@@ -108,7 +108,10 @@ async def the_operator_rolls_back(site, host):
     site.run("orchestrator restore -i demo.yml --snapshot latest --override quorum-healthy")
     await site.start(host, "backup", "wal")
     discarded = json.loads(site.run("orchestrator backup status -i demo.yml --json"))["latest"].rpartition("/")[2]
+    # With a ready API server, the rollback would restore a copy, which begins a third history.
+    await site.on(site.masters, f"mv {MANIFESTS}/kube-apiserver.yaml /etc/kubernetes; sleep 3")
     site.run("orchestrator rollback -i demo.yml --confirm demo --no-protect")
+    await site.on(site.masters, f"mv /etc/kubernetes/kube-apiserver.yaml {MANIFESTS}; sleep 15")
     site.put({"/registry/configmaps/default/later": object_bytes("v1", "ConfigMap", "default", "later", "uid")})
     await site.start(host, "wal")
     yield "ok"
@@ -117,12 +120,10 @@ async def the_operator_rolls_back(site, host):
     await site.stop_etcd(site.masters)
     destroy = "for db in /var/lib/etcd*/member/snap/db; do dd if=/dev/zero of=$db count=64 conv=notrunc; done"
     await site.on(site.masters, f"{destroy}; mv /root/etcd.yaml {MANIFESTS}")
-    diagnosis = site.run("orchestrator check -i demo.yml", exit_code=3)
-    print(diagnosis)
+    diagnosis = site.run("orchestrator check -i demo.yml")
     assert discarded not in diagnosis
-    site.run(diagnosis.rpartition("next:")[2])
+    site.run(diagnosis.partition("next:")[2].splitlines()[0])
     assert "later" in site.run(get)
-    await site.start(host, "backup", "wal")
 
 
 async def the_share_is_not_mounted(site, host):
