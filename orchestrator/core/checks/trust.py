@@ -15,7 +15,7 @@ from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked,
 from orchestrator.core.model.settings import Aspect, Difference
 from orchestrator.core.settings.compare import compare
 from orchestrator.core.settings.value import API_SERVER, MasterSettings, host_settings
-from orchestrator.core.text import join_names, printable, shell_line
+from orchestrator.core.text import format_utc, join_names, printable, shell_line
 
 _RENEW_REMEDY = "renew them before the restore"
 _NEW_KUBELET_KUBECONFIG = ("kubeadm", "init", "phase", "kubeconfig", "kubelet")
@@ -51,24 +51,31 @@ def check_etcd_certificates(host: Host, facts: HostFacts) -> Iterator[Finding]:
 
 
 def check_certificate_expiry(facts_by_host: Mapping[str, HostFacts]) -> Iterator[Finding]:
-    """Report the control plane's expired certificates as one finding, and those that expire soon as another."""
+    """Yield one finding each for the certificates that have expired, are not valid yet, or expire soon."""
     without_openssl = [host for host, facts in facts_by_host.items() if "openssl" in facts.machine.missing_tools]
     if without_openssl:
         what = "when its certificates expire: openssl is not installed"
         yield on_hosts(unchecked(Check.CERTIFICATE_EXPIRY, "", what, "install openssl"), without_openssl)
-    for state in ("expired", "soon"):
-        affected: dict[tuple[str, str], str] = {}
+    for state in ("expired", "early", "soon"):
+        affected: dict[tuple[str, str], Certificate] = {}
         for host, facts in facts_by_host.items():
             certificates = (*facts.member.trust.certificates, *facts.needs.certificates)
-            affected |= {(host, found.path): found.ends for found in certificates if found.state == state}
+            affected |= {(host, found.path): found for found in certificates if found.state == state}
         if not affected:
             continue
         hosts = list(dict.fromkeys(host for host, _ in affected))
-        (_, path), ends = next(iter(affected.items()))
-        summary = join_names([f"{path} ({ends})"], total=len(affected))
+        first = next(iter(affected.values()))
+        summary = join_names([f"{first.path} ({first.ends})"], total=len(affected))
         remedy = _renewal_remedy(facts_by_host[hosts[0]], {path for _, path in affected})
         if state == "expired":
             finding = block(Check.CERTIFICATE_EXPIRY, "", f"expired certificates: {summary}", remedy, can_override=True)
+        elif state == "early":
+            valid_from = format_utc(max(found.starts_s for found in affected.values()))
+            what = (
+                f"certificates that are not valid before {valid_from}: {join_names([first.path], total=len(affected))}"
+            )
+            remedy = "correct the hosts' clocks if they are behind; otherwise follow `check`"
+            finding = block(Check.CERTIFICATE_EXPIRY, "", what, remedy, can_override=True)
         else:
             finding = warn(Check.CERTIFICATE_EXPIRY, "", f"certificates that expire within 30 days: {summary}", remedy)
         yield on_hosts(finding, hosts)
@@ -87,10 +94,10 @@ def _renewal_remedy(facts: HostFacts, paths: set[str]) -> str:
     return f"on each of these hosts, {' and '.join(steps)}, then restart what uses them"
 
 
-def expired_certificates(facts: HostFacts, *others: Certificate) -> list[str]:
-    """Return the paths of a host's expired certificates and kubeconfigs."""
+def invalid_certificates(facts: HostFacts, *others: Certificate) -> dict[str, Certificate]:
+    """Return a host's certificates and kubeconfigs that have expired or are not valid yet, by path."""
     certificates = (*facts.member.trust.certificates, *facts.needs.certificates, facts.kubelet.certificate, *others)
-    return list(dict.fromkeys(found.path for found in filter(None, certificates) if found.state == "expired"))
+    return {found.path: found for found in filter(None, certificates) if found.state in ("expired", "early")}
 
 
 def renewal_commands(host: Host, facts: HostFacts, expired: Sequence[str]) -> tuple[str, ...]:

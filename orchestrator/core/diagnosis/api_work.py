@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from http import HTTPStatus
 
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, Reply
+from orchestrator.core.diagnosis.second_etcd import second_etcd_fault
 from orchestrator.core.diagnosis.state import Answer, Cause, Outlook, Service, ServiceKind
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.text import join_names
@@ -22,6 +23,8 @@ _UNDECRYPTABLE = re.compile(
 
 def evaluate_reads(server: Subject, trial: ApiTrial, all_trials: Sequence[ApiTrial]) -> Service:
     unreadable = find_unreadable(trial, server.facts.api.encryption)
+    if unreadable and not unreadable.files:
+        unreadable = second_etcd_fault(server) or unreadable
     fault = _failed_login(trial, all_trials) or unreadable or _stale_cache(server, trial)
     if fault:
         return Service(ServiceKind.READS, server.host.name, False, fault)

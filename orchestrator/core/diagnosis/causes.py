@@ -20,6 +20,7 @@ from orchestrator.core.diagnosis.host_faults import (
 from orchestrator.core.diagnosis.hypotheses import explain_message
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
 from orchestrator.core.diagnosis.observations.symptoms import Symptoms
+from orchestrator.core.diagnosis.second_etcd import second_etcd_fault
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.distro import pod_of
@@ -66,7 +67,8 @@ def find_cause(
         return _why_down(subject)
     summary = f'{component} is running but not ready: "{response}"'
     remedy = "the cause is not known; startup can take a minute"
-    return _from_error_messages(subject) or Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
+    unknown = Cause(summary, remedy, (subject.show_settings,), Outlook.UNKNOWN)
+    return _from_error_messages(subject) or second_etcd_fault(subject, response) or unknown
 
 
 def _first(subject: Subject, *tests: Callable[[Subject], Cause | None]) -> Cause | None:
@@ -85,7 +87,7 @@ def _why_down(subject: Subject) -> Cause:
     if fatal:
         remedy = f"no remedy is known; review the last change of {subject.settings}"
         return Cause(f"{subject.component} exits", remedy, (subject.show_settings,), Outlook.UNKNOWN, fatal)
-    return _first(subject, oom_kill, not_started, _from_error_messages) or _without_error(subject)
+    return _first(subject, oom_kill, not_started, _from_error_messages, second_etcd_fault) or _without_error(subject)
 
 
 def _missing_data(subject: Subject, earlier: EarlierData) -> Cause | None:

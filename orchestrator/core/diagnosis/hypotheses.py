@@ -7,7 +7,7 @@ The messages are from etcd 3.4 to 3.6 (server/etcdmain, server/etcdserver, serve
 import re
 from dataclasses import replace
 
-from orchestrator.core.checks.trust import expired_certificates
+from orchestrator.core.checks.trust import invalid_certificates
 from orchestrator.core.diagnosis.data_faults import evaluate_blamed_data
 from orchestrator.core.diagnosis.host_faults import (
     address_cause,
@@ -16,6 +16,7 @@ from orchestrator.core.diagnosis.host_faults import (
     out_of_memory,
     read_only,
 )
+from orchestrator.core.diagnosis.second_etcd import second_etcd_fault
 from orchestrator.core.diagnosis.state import Cause, Outlook
 from orchestrator.core.diagnosis.subject import Subject
 from orchestrator.core.hosts.distro import pod_of
@@ -148,7 +149,7 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
         remedy = "restart it, so that it reads its kubeconfig again; if that does not help, renew that file"
         return subject.restart(f"the API server rejects the credentials that {name} loaded at startup", remedy)
     if _says(message, "has expired|expired certificate|not yet valid"):
-        if expired_certificates(subject.facts) or "openssl" in subject.facts.machine.missing_tools:
+        if invalid_certificates(subject.facts) or "openssl" in subject.facts.machine.missing_tools:
             return subject.repair("a certificate is not valid", "check the clock, or renew it", subject.show_settings)
         return _refuted(subject, "a certificate was not valid", "check the clocks, and the certificates of its peers")
     if name in CONTROLLERS and _says(message, "leaderelection lost|connection refused"):
@@ -160,7 +161,8 @@ def _connection_fault(subject: Subject, message: str) -> Cause | None:
             remedy = f"correct its certificates for etcd in {subject.settings}"
             return subject.repair(f"etcd and {name} do not trust each other", remedy, subject.show_settings)
         if _names_serving_etcd(subject.facts):
-            return _refuted(subject, "etcd was unreachable", "look for a firewall between them")
+            refuted = _refuted(subject, "etcd was unreachable", "look for a firewall between them")
+            return second_etcd_fault(subject) or refuted
         remedy = f"correct its --etcd-servers in {subject.settings}"
         return subject.blame_settings(f"{name} cannot reach etcd", remedy)
     return None
@@ -204,6 +206,9 @@ def _settings_fault(subject: Subject, message: str) -> Cause | None:
     if _says(message, "downgrade|storage schema|v2store content|incompatible with current"):
         remedy = f"{_version_to_install(message)}, in {settings}"
         return subject.blame_settings(f"this version of {name} cannot run on the data", remedy)
+    if _says(message, "out the range of cluster cidr"):
+        remedy = f"widen --cluster-cidr in {settings} to include it, or delete that Node if its machine is gone"
+        return subject.repair(f"a Node's podCIDR is outside the range of {name}", remedy, subject.show_settings)
     if _says(message, r"encryption|transformer|\.providers\["):
         remedy = f"correct the file named in {settings}"
         cause = subject.repair(f"{name} cannot use its encryption keys", remedy, subject.show_settings)

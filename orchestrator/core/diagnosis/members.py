@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from orchestrator.core.checks.trust import expired_certificates
+from orchestrator.core.checks.trust import invalid_certificates
 from orchestrator.core.diagnosis.causes import find_cause, find_etcd_cause, find_unserving_cause
 from orchestrator.core.diagnosis.excluded import excluding_run
 from orchestrator.core.diagnosis.links import Links, is_running
@@ -111,7 +111,7 @@ def _examined(member: Member, observations: Observations, membership: Membership
         return replace(member, data=Data.DIVERGED if member.serves else data, fault=fault)
     if facts.member.serves_only_api and not member.serves:
         # An open connection outlives its certificate.
-        reason = "a certificate has expired" if expired_certificates(facts) else "the fault is in how we call it"
+        reason = "a certificate is not valid" if invalid_certificates(facts) else "the fault is in how we call it"
         fault = Cause(f"etcd still serves its API server, but not our queries: {reason}", outlook=Outlook.UNKNOWN)
         return replace(member, running=True, serves=None, fault=fault)
     if reason := _why_foreign(member, facts, membership):

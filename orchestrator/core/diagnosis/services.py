@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from orchestrator.core.checks.trust import expired_certificates, renewal_commands
+from orchestrator.core.checks.trust import invalid_certificates
 from orchestrator.core.diagnosis.api_work import evaluate_reads, evaluate_writes, find_unreadable
 from orchestrator.core.diagnosis.causes import find_cause
+from orchestrator.core.diagnosis.certificate_dates import explain_dates
 from orchestrator.core.diagnosis.host_faults import not_started, slow_disk
 from orchestrator.core.diagnosis.observations.api_trial import mirror_name
 from orchestrator.core.diagnosis.observations.host_health import ApiEndpoint, HostHealth
@@ -20,7 +21,6 @@ from orchestrator.core.hosts.distro import pod_of
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.hosts.network import is_loopback, url_host
-from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.inventory.kubectl import KubectlCommand, host_kubectl
 from orchestrator.core.model.check_name import Check
@@ -144,19 +144,11 @@ class _HostServices:
         return is_missing or is_installed or is_set_up(self.host, self.facts, component)
 
     def _certificates(self) -> Service:
-        expired = expired_certificates(self.facts, *self.host_health.login_certificates)
-        if not expired:
+        invalid = invalid_certificates(self.facts, *self.host_health.login_certificates)
+        if not invalid:
             is_unread = "openssl" in self.facts.machine.missing_tools
             return Service(ServiceKind.CERTIFICATES, self.host.name, None if is_unread else True)
-        commands = renewal_commands(self.host, self.facts, expired)
-        more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
-        tool = "" if commands else " with the tool that issued them"
-        remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
-        if commands and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which expires in turn
-            remedy = (
-                "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
-            )
-        cause = Cause(f"certificates have expired: {expired[0]}{more}", remedy, commands)
+        cause = explain_dates(self.host, self.facts, invalid, self.observations.now_s)
         return Service(ServiceKind.CERTIFICATES, self.host.name, False, cause)
 
     def _kubelet(self) -> Service:

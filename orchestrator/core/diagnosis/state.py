@@ -39,6 +39,7 @@ class Cause:
             the success of the one before.
         quote: The line of the log that shows the cause.
         files: The configuration files that are confirmed to be wrong.
+        is_elsewhere: Whether it lies outside the control plane, whose recent changes would only mislead.
     """
 
     summary: str
@@ -47,6 +48,7 @@ class Cause:
     outlook: Outlook = Outlook.REPAIRABLE
     quote: str = ""
     files: tuple[str, ...] = ()
+    is_elsewhere: bool = False
 
     @property
     def what(self) -> str:

@@ -30,6 +30,7 @@ _FATAL = re.compile(
     r'"level":"(?:fatal|panic)"|level=fatal|^panic: |^fatal error: |^F\d{4} | C \| |"command failed"|^[Ee]rror: '
     r"|^flag provided but not defined|^invalid (?:boolean )?value |^flag needs an argument|^exec \S+: "
     r"|failed to verify flags|error verifying flags|permanently removed from the cluster|^containerd: |^failed to start"
+    r'|"Error (?:starting|building) controller'  # the controller-manager logs these as errors, and then exits
     r"|Failed (?:at step|to locate executable|to execute|to load environment)|killed by the OOM killer|'oom-kill'"
 )
 _VAGUE = re.compile(r"invalid memory address|^fatal error: fault")

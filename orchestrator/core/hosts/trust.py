@@ -2,9 +2,11 @@
 
 import re
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 
 from orchestrator.core.hosts.encryption import EncryptionRule, key_fingerprints
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
+from orchestrator.core.text import to_int
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,8 +14,8 @@ class Certificate:
     """A certificate as openssl reads it on its host.
 
     Attributes:
-        state: `expired`, `soon` if it expires within 30 days, or `unread` if the file is not a certificate. Empty if
-            the certificate is fine.
+        state: By its host's clock: `expired`, `early` if it is not valid yet, or `soon` if it expires within 30 days.
+            `unread` if the file is not a certificate. Empty if the certificate is fine.
         ends: The expiry date as openssl prints it.
         names: The subject alternative names.
         subject: The subject, if the laptop has read the certificate.
@@ -24,6 +26,18 @@ class Certificate:
     ends: str
     names: frozenset[str]
     subject: str = ""
+    starts_s: float = 0
+
+    def is_valid_at(self, time_s: float) -> bool:
+        return self.starts_s <= time_s < _parse_date(self.ends)
+
+
+def _parse_date(text: str) -> float:
+    """Parse a date as openssl prints it, or return 0."""
+    try:
+        return datetime.strptime(text, "%b %d %H:%M:%S %Y GMT").replace(tzinfo=UTC).timestamp()
+    except ValueError:
+        return 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,10 +57,15 @@ class CertificateSubject:
 def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
     """Parse at most ``limit`` lines of the output of `templates/host/lib/kubernetes/certificate.sh`."""
     rows = (line.split("\t") for line in text.splitlines()[:limit])
-    return tuple(
-        Certificate(path, state, ends, frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names)))
-        for path, state, ends, names in (row for row in rows if len(row) == 4)
-    )
+    return tuple(_parse_certificate(*row) for row in rows if len(row) in (4, 6))
+
+
+def _parse_certificate(path: str, state: str, ends: str, names: str, starts: str = "", now: str = "") -> Certificate:
+    starts_s = _parse_date(starts)
+    if 0 < to_int(now) < starts_s:
+        state = "early"
+    alternatives = frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names))
+    return Certificate(path, state, ends, alternatives, starts_s=starts_s)
 
 
 @dataclass(frozen=True, slots=True)

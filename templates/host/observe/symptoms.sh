@@ -65,6 +65,7 @@ if [ -n "$log" ] && [ -n "$changed$returned" ]; then
 fi
 fact component_log printf %s "$log"
 fact kubelet_log unit_log "$kubelet"
+fact etcd_units ls /etc/systemd/system/*etcd*.service /lib/systemd/system/*etcd*.service 2>/dev/null
 if [ -n "$runtime" ]; then fact runtime_log unit_log "$runtime"; fi
 # A crash loop repeats within minutes, so an older kill explains nothing.
 timeout 5 journalctl -q -k -o cat --since=-15min 2>/dev/null | grep -aE 'Killed process [0-9]+ \((etcd|kube-)' |

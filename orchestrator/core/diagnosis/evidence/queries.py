@@ -16,6 +16,8 @@ def needs_evidence(traces: Traces, verdict: Verdict) -> bool:
     """Return False where no file or flag can add anything: for an open run, corrupt data or a disk measured as slow."""
     if causes_in_files(traces.state, verdict):  # the diagnosis has named the files, and `put-back` compares them
         return False
+    if verdict.cause and verdict.cause.is_elsewhere:
+        return False
     slow = {service.host for service in traces.state.services if service.kind is ServiceKind.DISK and service.fault}
     return verdict.step not in _SELF_EXPLAINING and not slow.issuperset(traces.suffering)
 

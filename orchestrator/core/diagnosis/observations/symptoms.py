@@ -72,6 +72,7 @@ class Symptoms:
         log: What it has logged since its settings and files were last changed.
         is_log_outdated: Whether it has only logged before that change.
         existing_files: The files that the log reports as missing, although the host has them.
+        etcd_units: The host's systemd units with `etcd` in their names.
         oom_kills: The kernel's recent messages about killing a process.
         read_only: The mount point of the data or the WAL, if it is read-only.
         is_headless: Whether the database file lacks a bbolt header.
@@ -88,6 +89,7 @@ class Symptoms:
     runtime_log: LogEnd = _NO_LOG
     existing_files: tuple[str, ...] = ()
     oom_kills: tuple[str, ...] = ()
+    etcd_units: tuple[str, ...] = ()
     read_only: str = ""
     has_database: bool = False
     is_headless: bool = False
@@ -165,6 +167,7 @@ def read_symptoms(facts: Mapping[str, str]) -> Symptoms:
         runtime_log=parse_log(facts.get("runtime_log", "")),
         existing_files=_lines(facts.get("existing_files", "")),
         oom_kills=_lines(facts.get("oom_kills", "")),
+        etcd_units=tuple(path.rpartition("/")[2] for path in _lines(facts.get("etcd_units", ""))),
         read_only="".join(_lines(facts.get("read_only", ""))[:1]),
         has_database="database_exists" in facts,
         is_headless="database_headless" in facts,

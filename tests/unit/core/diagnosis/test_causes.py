@@ -234,3 +234,17 @@ def test_start_of_a_unit_waits_only_for_a_quorum_that_exists(has_quorum, option)
     facts = masters(quorum=has_quorum) | {"master-3": stopped}
     fault = decision(facts).state.member("master-3").fault
     assert fault.commands == (f"systemctl restart{option} etcd.service",)
+
+
+@pytest.mark.parametrize("message", ["Error starting controllers", "Error building controllers"])
+def test_controller_manager_exits_over_a_nodes_pod_range(message):
+    error = (
+        "failed to mark cidr[10.9.0.0/24] for node: w1: cidr 10.9.0.0/24 is out the range of cluster cidr 10.1.0.0/16"
+    )
+    log = f'E0109 10:00:00.000000 1 controllermanager.go:259] "{message}" err="{error}"'
+    symptoms = read_symptoms({"component_log": log})
+    cause = find_cause(
+        ControlPlaneComponent.CONTROLLER_MANAGER, inventory().masters[0], masters()["master-1"], symptoms
+    )
+    assert "node: w1" in cause.quote
+    assert "--cluster-cidr" in cause.remedy

@@ -1,0 +1,54 @@
+"""Certificates that are not valid yet, or only seem invalid to a wrong clock."""
+
+from datetime import UTC, datetime
+
+import pytest
+
+from orchestrator.core.checks.trust import check_certificate_expiry
+from orchestrator.core.hosts.trust import Trust, parse_certificates
+from orchestrator.core.text import format_utc
+from orchestrator.distros import KUBEADM
+from tests.support.builders import altered, masters
+from tests.support.observations import NOW_S
+from tests.unit.core.diagnosis.outages import diagnosis, logged
+
+DAY_S = 86400
+LOG = '{"level":"fatal","msg":"x","error":"x509: certificate has expired or is not yet valid"}'
+
+
+def outage(path, starts_s, offset_s=0, state=""):
+    dates = [
+        f"{datetime.fromtimestamp(NOW_S + starts_s + days * DAY_S, UTC):%b %e %H:%M:%S %Y} GMT" for days in (0, 365)
+    ]
+    line = f"{path}\t{state}\t{dates[1]}\t\t{dates[0]}\t{int(NOW_S + offset_s)}"
+    changes = {"trust": Trust(parse_certificates(line, 1)), "renewal": KUBEADM.renewal, "clock_offset_s": offset_s}
+    return {name: altered(facts, **changes) for name, facts in masters().items()}
+
+
+@pytest.mark.parametrize(
+    ("path", "command"), [("/pki/peer.crt", "kubeadm certs renew all"), ("/pki/ca.crt", "date -u")]
+)
+def test_early_certificate_is_named_with_its_start(path, command):
+    facts = outage(path, DAY_S)
+    text, next_line, _ = diagnosis(facts, symptoms=logged(LOG))
+
+    assert f"not valid before {format_utc(NOW_S + DAY_S)}" in text
+    assert path in text
+    assert "keep the CAs" in text
+    assert "no longer the case" not in text
+    assert command in next_line
+    assert [finding.severity for finding in check_certificate_expiry(facts)] == ["block"]
+
+
+@pytest.mark.parametrize(
+    ("offset_s", "state", "word"), [(-2 * DAY_S, "", "behind"), (400 * DAY_S, "expired", "ahead of")]
+)
+def test_wrong_clock_is_blamed_instead_of_the_certificates(offset_s, state, word):
+    text, next_line, _ = diagnosis(outage("/pki/peer.crt", -DAY_S, offset_s, state), symptoms=logged(LOG))
+
+    assert f"{word} the laptop's" in text
+    assert "renew" not in next_line
+
+
+def test_certificate_is_valid_from_its_first_second():
+    assert not list(check_certificate_expiry(outage("/pki/peer.crt", 0)))
