@@ -2,7 +2,8 @@
 
 Each round destroys the databases of a majority of the masters of a real kubeadm cluster, and waits until no API server
 is ready. The time runs from the first command until every API server responds to /readyz, and on until the pod of a
-Deployment that is created at that moment has a node, and then until it runs on the worker.
+Deployment that is created at that moment has a node, and then until it runs on the worker. Like most
+real workers, that one has a DaemonSet with a readiness probe.
 
     CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both, with three masters)
     MASTERS   number of masters (3)
@@ -13,6 +14,7 @@ Deployment that is created at that moment has a node, and then until it runs on 
     MS        round trip between the laptop and each host, in milliseconds (0); not for `dead`
 """
 
+import json
 import os
 import statistics
 import sys
@@ -29,7 +31,7 @@ from harness.commands import LabError, each, run
 from harness.laptop import Laptop
 from harness.real import kubeadm
 from harness.real.cluster import RealCluster
-from harness.real.scene import Scene
+from harness.real.scene import Scene, everywhere
 from tools.bench.dead_masters import measure_dead_masters
 from tools.bench.first_pod import FirstPod
 from tools.bench.link import Link, distant_hosts
@@ -126,6 +128,17 @@ def run_round(bench: Bench, name: str) -> Round:
     return Round(name, ready_s, placed_s, running_s, reported.milestones_s if reported else ())
 
 
+def start_probed_agent(real: RealCluster) -> None:
+    """Start a stand-in for a network plugin's agent. The host's sshd responds to its probe."""
+    agent = everywhere()
+    agent["metadata"] = {"name": "agent", "namespace": "kube-system"}
+    pod = agent["spec"]["template"]["spec"]
+    pod["hostNetwork"] = True
+    pod["containers"][0]["readinessProbe"] = {"tcpSocket": {"host": "127.0.0.1", "port": 22}}
+    real.kubectl("apply", "--filename=-", stdin=json.dumps(agent).encode())
+    real.kubectl("rollout", "status", "--namespace=kube-system", "daemonset/agent")
+
+
 def compare_with_script(real: RealCluster) -> None:
     seed(real, int(os.environ.get("SIZE_MB") or 20))
     for master in real.hosts.masters:  # the script assumes that etcdutl is installed
@@ -133,6 +146,7 @@ def compare_with_script(real: RealCluster) -> None:
         run(["docker", "cp", "--follow-link", tool, f"{real.machines.container(master.name)}:{TOOL}"])
     with tempfile.TemporaryDirectory() as directory:
         scene = Scene(real)
+        start_probed_agent(real)
         scene.prepare(Laptop(Path(directory, "home"), None), Path(directory))
         rounds = int(os.environ.get("ROUNDS") or 3)
         load_before = load_average()

@@ -28,7 +28,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.applications.carried import pack_carried
 from orchestrator.core.applications.forecast import ApplicationForecast
 from orchestrator.core.applications.later_work import with_later_work
-from orchestrator.core.applications.probes import restartable_nodes
+from orchestrator.core.applications.probes import check_sidecars, kubelets_by_node, restartable_nodes
 from orchestrator.core.applications.scope import NO_EDITS, CopyScope, copy_scope
 from orchestrator.core.checks.bump import bump_amount, tools_can_bump
 from orchestrator.core.checks.cluster import with_departed_workers
@@ -167,11 +167,13 @@ async def plan_forecast(
         disk_hosts = {host for host, uses in forecast.workloads.disks.items() if uses}
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
         if effects.placed and quorum_is_lost(cluster.inventory, facts_by_host):
-            pods = replace(pods, stalled_nodes=restartable_nodes(effects.placed))
+            kubelets = kubelets_by_node(cluster.inventory, facts_by_host)
+            pods = replace(pods, stalled_nodes=restartable_nodes(effects.placed, kubelets))
     writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))
     findings = (*findings, *_unlisted_nodes(cluster, checked, effects))
+    findings = (*findings, *check_sidecars(effects.placed or checked.scan.outlines, cluster.inventory, facts_by_host))
     kept = kept_keys((*writes, *effects.deferred), effects.placement, checked.scan.outlines)
     losses = without_kept(forecast.costing, kept, every_name=request.lists_objects)
     cost = with_cloud_changes(losses.cost, checked.scan.outlines, effects.live)

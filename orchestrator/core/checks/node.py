@@ -8,9 +8,11 @@ from orchestrator.core.checks.trust import BAD_CERTIFICATE_REMEDY
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.missing_files import describe_loss, group_by_loss
 from orchestrator.core.hosts.start_requirements import components_using
+from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.inventory.inventory import Host, Role
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, Severity, block, unchecked, warn
+from orchestrator.core.text import join_names
 
 _UNAVAILABLE_STATES = ("", "not-found", "masked")
 """The states of a missing or masked unit. If it runs the control plane, another check reports such a unit."""
@@ -41,6 +43,13 @@ def check_kubelet_and_runtime(host: Host, facts: HostFacts, nodes: Collection[st
     if not facts.is_rebuilt:  # kubelet cannot stay up before it is configured
         yield from _check_kubelet(host, facts, kubelet, state)
     yield from _check_runtime(host, facts)
+
+
+def check_disk_pressure(host: Host, facts: HostFacts, restart: Restart) -> Iterator[Finding]:
+    if facts.kubelet.full_disks and restart not in (Restart.NONE, Restart.IF_NEEDED):
+        disks = join_names(facts.kubelet.full_disks)
+        what = f"{disks} is nearly full: after its restart, kubelet will reject every pod that is not critical"
+        yield warn(Check.KUBELET_RESTART, host.name, what, "free some space there first")
 
 
 def _check_kubelet_certificate(host: Host, facts: HostFacts) -> Iterator[Finding]:

@@ -23,7 +23,7 @@ from orchestrator.core.checks.hosts import (
 )
 from orchestrator.core.checks.manual import AIDED_METHOD, RestoreMethod, check_manual_strategy
 from orchestrator.core.checks.membership import check_membership
-from orchestrator.core.checks.node import check_kubelet_and_runtime, check_start_requirements
+from orchestrator.core.checks.node import check_disk_pressure, check_kubelet_and_runtime, check_start_requirements
 from orchestrator.core.checks.quorum import check_quorum, warn_of_returning_quorum
 from orchestrator.core.checks.snapshot import check_snapshot_matches, check_snapshot_nodes
 from orchestrator.core.checks.split import check_split_cluster
@@ -117,6 +117,7 @@ def _check_each_host(
         if host.name in facts_by_host:
             yield from check_required_tools(host, facts_by_host[host.name], NEEDED_TOOLS)
             yield from check_kubelet_and_runtime(host, facts_by_host[host.name])
+            yield from check_disk_pressure(host, facts_by_host[host.name], inventory.policies.workers.restart)
 
 
 def _check_cluster(

@@ -16,6 +16,7 @@ CRI_RUNTIMES = ("containerd", "crio", "cri-o")
 """Units of the runtimes whose containers keep running when the unit stops."""
 
 _RUNTIMES = (DOCKER, "containerd", "crio")
+_STATUS_GATE = "ChangeContainerStatusOnKubeletRestart"
 _NODE_NAME = re.compile(r"[a-z0-9][a-z0-9.-]{0,252}")
 
 
@@ -37,6 +38,9 @@ class Kubelet:
         is_disabled: Whether its unit is stopped, and also disabled or masked.
         lacks_kubeconfig: Whether the file of `--kubeconfig` is missing, and so is a bootstrap kubeconfig.
         lacks_config: Whether the file of `--config` is missing.
+        is_current: Whether the running kubelet has that ``version`` too.
+        may_reset_status: Whether the gate `ChangeContainerStatusOnKubeletRestart` is on, or may be.
+        full_disks: The directories whose disks are past an eviction threshold.
     """
 
     running_on: tuple[str, ...] = ()
@@ -52,6 +56,9 @@ class Kubelet:
     is_disabled: bool = False
     lacks_kubeconfig: bool = False
     lacks_config: bool = False
+    is_current: bool = False
+    may_reset_status: bool = True
+    full_disks: tuple[str, ...] = ()
 
     @property
     def is_reset(self) -> bool:
@@ -99,7 +106,16 @@ def parse_kubelet(facts: Mapping[str, str], unit_state: str | None = None) -> Ku
         is_disabled=unit_state != "active" and bool(re.search("=(disabled|masked)", facts.get("kubelet_state", ""))),
         lacks_kubeconfig="kubeconfig" in missing,
         lacks_config="config" in missing,
+        is_current="kubelet_is_current" in facts,
+        may_reset_status=_may_reset_status(facts),
+        full_disks=tuple(dict.fromkeys(facts.get("kubelet_full_disks", "")[:1000].split())),
     )
+
+
+def _may_reset_status(facts: Mapping[str, str]) -> bool:
+    if re.search(rf"{_STATUS_GATE}(?!=false)", facts.get("kubelet_arguments", "")):
+        return True
+    return facts.get("kubelet_status_gate", "unreadable").strip() not in ("", "false")
 
 
 def node_name(text: str) -> str:

@@ -60,6 +60,7 @@ class Check(StrEnum):
     KUBEADM_PREFLIGHT = "kubeadm-preflight"
     KUBELET_DOWN = "kubelet-down"
     KUBELET_NEWER = "kubelet-newer"
+    KUBELET_RESTART = "kubelet-restart"
     KUBERNETES_VERSION = "kubernetes-version"
     LAPTOP_SPACE = "laptop-space"
     LEADER_CHANGED = "leader-changed"

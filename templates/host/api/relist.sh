@@ -6,6 +6,7 @@
 #   on_release   those from other hosts. If one is down while it waits for this kubelet, stateful pods may stop too.
 #   stalled      not empty to restart kubelet although no pod is missing yet, so that it notices new pods
 {% include "host/lib/kubernetes/newer_pods.sh" %}
+{% include "host/lib/kubernetes/disk_pressure.sh" %}
 {% include "host/lib/kubernetes/gone_pods.sh" %}
 {% include "host/lib/kubernetes/reaches_api.sh" %}
 {% include "host/lib/kubernetes/restored_pods.sh" %}
@@ -70,6 +71,7 @@ await_api_access "$STATE/$RUN" >/dev/null || exit 0
 missing=$(missing_pods) || exit 0
 find_pod_directory
 [ -n "$missing$parked$stalled" ] || exit 0
+if [ -n "$stalled" ] && has_disk_pressure; then exit 0; fi
 if has_set_up_parked_pod; then exit 0; fi # kubelet is starting it, and must not be interrupted.
 if [ -n "$on_release" ]; then
     [ -n "$(echo "$missing" | only_pods "$(printf '%s\n' $on_release)")" ] || exit 0

@@ -24,6 +24,13 @@ def serve(pods, lease_age=timedelta(), node=None, case=""):
     return kubeconfig
 
 
+def set_free_space(pods, percent):
+    """Give every disk 1 GB, and as many inodes."""
+    pods.host.program("free-space", f"echo Filesystem; echo disk 1000000 0 {percent * 10_000} 0% /")
+    pods.rewrite("available) df", "available) free-space")  # busybox prefers its own df
+    pods.rewrite("*) df", "*) free-space")
+
+
 def relist(pods, node=None, **values):
     kubeconfig = serve(pods, node=node)
     pods.act("api/relist.sh", kubelet_units=KUBELET, node="worker-1", kubeconfig=kubeconfig, limit_s=600, **values)
@@ -184,6 +191,7 @@ def test_only_kube_proxy_is_restarted(pods):
 @pytest.mark.parametrize(("stalled", "socket"), [("yes", "kubelet.sock"), ("", "kubelet.sock"), ("yes", "nvidia.sock")])
 def test_a_kubelet_that_has_backed_off_restarts_unless_a_device_plugin_runs(pods, stalled, socket):
     pods.directory(9).mkdir(parents=True)
+    set_free_space(pods, 50)
     plugins = pods.host.root / "var/lib/kubelet/device-plugins"
     plugins.mkdir()
     os.mknod(plugins / socket, stat.S_IFSOCK | 0o600)
@@ -194,9 +202,34 @@ def test_a_kubelet_that_has_backed_off_restarts_unless_a_device_plugin_runs(pods
     assert pods.unit_changes == (["stop", "start"] if stalled and socket == "kubelet.sock" else [])
 
 
+@pytest.mark.parametrize(
+    ("setting", "free_percent", "stalled", "restarts"),
+    [
+        ("", 16, "yes", True),
+        ("", 14, "yes", False),
+        ("", 1, "", True),
+        ('evictionHard: {"nodefs.available": "0%"}', 1, "yes", True),
+        ("evictionHard:\n  imagefs.available: 30%", 20, "yes", False),
+        ("evictionSoft: {nodefs.available: 300Mi}", 20, "yes", False),
+        ("evictionSoft: {nodefs.available: 100Mi}\nevictionSoftGracePeriod: {nodefs.available: 300m}", 20, "yes", True),
+    ],
+)
+def test_disk_pressure_prevents_only_the_optional_restart(pods, setting, free_percent, stalled, restarts):
+    config = pods.host.root / "kubelet.yaml"
+    config.write_text(setting)
+    pods.rewrite("settings=$(running_kubelet", f"settings=$(echo --config={config}")
+    pods.rewrite("stays_up_s=3", "stays_up_s=0")
+    set_free_space(pods, free_percent)
+
+    relist(pods, stalled=stalled)
+
+    assert pods.unit_changes == (["stop", "start"] if restarts else [])
+
+
 @pytest.mark.parametrize("pid", ["0", "$$"])  # `$$` is another one at each call
 def test_a_kubelet_that_does_not_stay_up_fails_its_optional_restart(pods, pid):
     pods.directory(9).mkdir(parents=True)
+    set_free_space(pods, 50)
     pods.rewrite("stays_up_s=3", "stays_up_s=0")
     pods.host.program("systemctl", f"case $1 in show) echo MainPID={pid} ;; esac")
 

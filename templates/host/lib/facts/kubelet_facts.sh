@@ -1,5 +1,6 @@
 {% include "host/lib/kubernetes/certificate.sh" %}
 {% include "host/lib/kubernetes/kubeconfig.sh" %}
+{% include "host/lib/kubernetes/disk_pressure.sh" %}
 # kubelet_facts UNIT: reports kubelet's arguments, runtime and Node name. Its environment never leaves the host.
 kubelet_facts() {
     kubelet_words=$(running_kubelet)
@@ -18,11 +19,25 @@ kubelet_facts() {
         fact kubelet_name print_if_set "$node_name"
         pod_path_fact
         image_gc_facts
+        if [ -n "$kubelet_words" ]; then restart_facts "$1"; fi
         fact kubelet_missing missing_kubelet_files
         kubelet_certificate_facts
         fact kubelet_authorities kubelet_authorities 2>/dev/null
     }
 }
+restart_facts() { # UNIT: reports what decides whether a restart of the running kubelet harms its pods.
+    fact kubelet_full_disks full_disks
+    if [ -z "$kubelet_config" ] || [ -r "$kubelet_config" ]; then
+        fact kubelet_status_gate kubelet_setting ChangeContainerStatusOnKubeletRestart
+    fi
+    if runs_installed_program "$1"; then fact kubelet_is_current echo yes; fi
+}
+runs_installed_program() ( # UNIT: fails if its program has been replaced since it started, or is a wrapper.
+    shown=$(systemctl show --property=MainPID,ExecStart -- "$1" 2>/dev/null)
+    pid=${shown#*MainPID=}
+    program=${shown#*path=}
+    [ "/proc/${pid%%[!0-9]*}/exe" -ef "${program%% ;*}" ]
+)
 kubelet_unit_files() { # DIRECTORY...: prints the units that seem to start a kubelet, whatever the inventory calls it.
     for directory; do
         grep -lsE '^ExecStart=[^ ]*(kubelet|kublr)' "$directory"/*.service
@@ -50,20 +65,6 @@ kubelet_certificate_facts() {
         fact kubelet_subject x509 "$kubeconfig" "$pem" -subject
     fi
 }
-# running_kubelet: prints the command line of the running kubelet, with one word on each line.
-# A kubelet in another network namespace belongs to a different cluster, which runs in containers on this host.
-running_kubelet() {
-    # shellcheck disable=SC2013 # these paths contain no spaces
-    for comm in $(grep -lsx kubelet /proc/[0-9]*/comm); do
-        if [ "${comm%/comm}/ns/net" -ef /proc/self/ns/net ]; then # Compare /proc/PID/ns/net with our own.
-            command_line=$(tr '\0' '\n' 2>/dev/null <"${comm%/comm}/cmdline")
-            # Another query runs `kubelet --version` at the same time. Once that has exited, its command line is empty.
-            case $command_line in '' | *--version) continue ;; esac
-            echo "$command_line"
-            return
-        fi
-    done
-}
 kubelet_unit_settings() { # UNIT: prints the unit's command and environment.
     unit_text=$(systemctl show --property=ExecStart,Environment,EnvironmentFiles -- "$1" 2>/dev/null)
     echo "$unit_text"
@@ -71,43 +72,6 @@ kubelet_unit_settings() { # UNIT: prints the unit's command and environment.
     echo "$unit_text" | sed -n 's/^EnvironmentFiles*=\([^ ]*\).*/\1/p' | while read -r file; do
         grep -sv '^ *#' "$file"
     done
-}
-kubelet_flags() { # Prints each flag that has a value on its own line.
-    echo "$settings" | grep -oE -e "--[a-z-]+(=| [^- \"';])[^ \"';]*"
-}
-read_kubelet_flags() { # Sets a variable to the last value of each flag. A value that refers to a variable is unknown.
-    kubelet_config='' drop_ins='' kubeconfig='' node_name='' runtime_kind='' endpoint='' pod_path='' gc_percent=''
-    bootstrap_kubeconfig=''
-    while IFS= read -r flag; do
-        value=${flag#*[= ]}
-        case $value in '') continue ;; *'$'*) value= ;; esac
-        case ${flag%%[= ]*} in
-        --config) kubelet_config=$value ;;
-        --config-dir) drop_ins=$value ;;
-        --kubeconfig) kubeconfig=$value ;;
-        --bootstrap-kubeconfig) bootstrap_kubeconfig=$value ;;
-        --hostname-override) node_name=$value ;;
-        --container-runtime) runtime_kind=$value ;;
-        --container-runtime-endpoint) endpoint=$value ;;
-        --pod-manifest-path) pod_path=$value ;;
-        --image-gc-high-threshold) gc_percent=$value ;;
-        esac
-    done
-}
-# kubelet_endpoint: prints the runtime endpoint, from a flag or else from the configuration file. `docker` means
-# dockershim, up to Kubernetes 1.23.
-kubelet_endpoint() {
-    if [ "$runtime_kind" = docker ]; then
-        echo docker
-    elif [ -n "$endpoint" ]; then
-        echo "$endpoint"
-    else
-        grep -sho 'containerRuntimeEndpoint"*:[^,]*' "$kubelet_config"
-    fi
-}
-kubelet_setting() { # KEY: prints the last value in the configuration file and its drop-ins, in YAML or JSON.
-    cat "$kubelet_config" "${drop_ins:-/dev/null}"/*.conf 2>/dev/null | sed "s/#.*//; s/[\"'[:cntrl:]]//g" |
-        grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | sed -n '$s/^[^:]*: *//p'
 }
 # pod_path_fact: reports kubelet's static pod directory, but only if it is known to be unset or to differ from
 # MANIFESTS.
@@ -129,10 +93,5 @@ pod_path_fact() {
 image_gc_facts() { # Reports the disk that holds the images, and the usage at which kubelet deletes unused ones.
     [ -r "$kubelet_config" ] || return 0
     fact image_gc_percent print_if_set "${gc_percent:-$(kubelet_setting imageGCHighThresholdPercent)}"
-    case $endpoint in
-    *docker*) store=/var/lib/docker ;;
-    *crio*) store=/var/lib/containers/storage ;;
-    *) store=/var/lib/containerd ;;
-    esac
-    fact image_disk df -P -k "$store" 2>/dev/null
+    fact image_disk df -P -k "$(image_store)" 2>/dev/null
 }
