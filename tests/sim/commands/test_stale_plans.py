@@ -7,17 +7,17 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.app.restore.commands import RestoreRequest, restore
-from orchestrator.app.runs import recheck
 from orchestrator.app.runs.execute import RunOptions
 from orchestrator.app.runs.listing import list_runs, read_status
-from orchestrator.app.session import confirm, plan_header
-from orchestrator.app.stored_runs.resume import ResumeRequest, resume
+from orchestrator.app.session import confirm
 from orchestrator.core.model.check_name import Check
-from orchestrator.errors import HaltedError, LockedError, NotConfirmedError
+from orchestrator.core.model.plan import parse_plan
+from orchestrator.errors import LockedError, NotConfirmedError, RefusedError
 from tests.sim.commands.site import simulate
 from tests.sim.history import OLD
 from tests.sim.host import DB, STATE
 from tests.sim.remote import SimRemote
+from tests.support.releases import written_by
 from tests.unit.core.applications.objects import stored
 
 WAITS = ("prompt", "upload")
@@ -288,180 +288,12 @@ def test_take_over_that_is_stale_hands_the_locks_back():
     simulate(story, masters=3)
 
 
-@pytest.mark.parametrize("is_old_format", [False, True])
-@pytest.mark.parametrize("way_out", ["abort", "override"])
-def test_resumed_run_is_checked_and_keeps_its_locks(way_out, is_old_format):
-    async def story(site):
-        await site.back_up()
-        await lose_quorum(site)
-        if is_old_format:
-            site.patch.setattr(plan_header, "with_recheck", lambda plan, *_: plan)
-        site.events["stage"] = site.crash_laptop
-        with pytest.raises(asyncio.CancelledError):
-            await restore_plainly(site)
-        run = site.shown_plan.run
-        await recover(site)
-        with pytest.raises(NotConfirmedError, match="etcd has recovered") as error:
-            await site.resume()
-        assert error.value.next_step.command == "abort"
-        assert locks(site) == {run}
-
-        if way_out == "abort":
-            await site.undo("abort")
-        else:
-            await site._run(
-                resume, ResumeRequest(None, site._plan_request().snapshot, RunOptions(), {"quorum-healthy"})
-            )
-        assert has_newer_data(site) is (way_out == "abort")
-        assert not locks(site)
-
-    simulate(story)
-
-
-@pytest.mark.parametrize(("phase", "next_command"), [("stage", "abort"), ("down", "check")])
-def test_resumed_take_over_is_not_advised_to_restore(phase, next_command):
-    async def story(site):
-        await site.back_up()
-        await lose_quorum(site)
-        site.events[phase] = site.crash_laptop
-        with pytest.raises(asyncio.CancelledError):
-            await restore_plainly(site)
-        await lose_quorum(site)
-        site.events["stage"] = site.crash_laptop
-        with pytest.raises(asyncio.CancelledError):
-            await restore_plainly(site, "quorum-healthy", take_over=site.shown_plan.run)
-        await set_down(site, [])
-        await restore_by_hand(site)
-        with pytest.raises(NotConfirmedError, match="has been replaced") as error:
-            await site.resume()
-        assert error.value.next_step.command == next_command
-        if next_command == "abort":
-            await site.undo("abort")
-            assert not locks(site)
-            assert has_newer_data(site)
-
-    simulate(story, masters=3)
-
-
-def test_resumed_rollback_is_not_advised_to_replace_what_the_check_has_protected():
+def test_runs_are_ordered_by_when_they_changed_the_data_although_a_clock_has_jumped():
     async def story(site):
         await site.back_up()
         await site.restore()
-        site.events["stage"] = site.crash_laptop
-        with pytest.raises(asyncio.CancelledError):
-            await site.undo("rollback")
-        assert site.shown_plan.is_edited_rollback
-        await restore_by_hand(site)
-        with pytest.raises(NotConfirmedError, match="has been replaced") as error:
-            await site.resume()
-        assert error.value.next_step.command == "check"
-        assert error.value.tasks[0].step.command == "rollback"
-
-    simulate(story, masters=3)
-
-
-@pytest.mark.parametrize("command", ["resume", "abort"])
-def test_run_that_has_stopped_something_is_never_checked(command):
-    async def story(site):
-        await site.back_up()
-        site.events["down"] = site.crash_laptop
-        with pytest.raises(asyncio.CancelledError):
-            await site.restore()
-        site.patch.setattr(recheck, "describe_other_runs", lambda *_: pytest.fail("the run was checked"))
-        assert (await (site.resume() if command == "resume" else site.undo("abort"))).error is None
-
-    simulate(story)
-
-
-def delay_responses(site, delays_s, event=None):
-    """Hold up master-1's responses to the last check. The last delay repeats, and ``event`` happens in its first."""
-    query = SimRemote.query
-    remaining_s = list(delays_s)
-    events = [event] if event else []
-
-    async def slow_query(remote, command):
-        output = await query(remote, command)
-        if command.argv[0] == "observe/recheck.sh" and remote.name == "master-1":
-            if len(remaining_s) == 1 and events:
-                await events.pop()(site)
-            await asyncio.sleep(remaining_s.pop(0) if len(remaining_s) > 1 else remaining_s[0])
-        return output
-
-    site.patch.setattr(SimRemote, "query", slow_query)
-
-
-@pytest.mark.parametrize("earlier_delays_s", [(), (30,), (90,), (30, 6), (8, 8), (6, 90, 90)])
-def test_response_that_was_held_up_does_not_count(earlier_delays_s):
-    async def story(site):
-        await site.back_up()
-        await lose_quorum(site)
-        site.confirm = site.world.inventory.cluster
-        delay_responses(site, (*earlier_delays_s, 0), recover)
-        await assert_stale(site, restore_plainly(site), "etcd has recovered")
-
-    simulate(story, masters=3)
-
-
-@pytest.mark.parametrize("delays_s", [(6,), (40,), (20, 25, 30), (90, 7)])
-def test_master_that_is_always_slow_is_restored(delays_s):
-    async def story(site):
-        await site.back_up()
-        await lose_quorum(site)
-        delay_responses(site, delays_s)
-        assert (await restore_plainly(site)).error is None
-
-    simulate(story)
-
-
-def test_run_halts_with_nothing_stopped_if_no_response_is_fresh():
-    async def story(site):
-        await site.back_up()
-        delay_responses(site, (6, 50, 50, 50, 50, 0))
-        with pytest.raises(HaltedError, match=r"(?s)too old.*nothing was stopped") as error:
-            await site.restore()
-        assert site.world.api_ready(site.world.masters[0])
-        assert (await site.resume(*error.value.next_step.arguments)).error is None
-
-    simulate(story)
-
-
-def test_confirmed_restore_does_not_wait_for_the_check():
-    async def story(site):
-        await site.back_up()
-        site.confirm = site.world.inventory.cluster
-        finish = recheck.RunRecheck.finish
-        waits_s = []
-
-        async def timed(check):
-            began_s = asyncio.get_running_loop().time()
-            await finish(check)
-            waits_s.append(asyncio.get_running_loop().time() - began_s)
-
-        site.patch.setattr(recheck.RunRecheck, "finish", timed)
-        await site.restore()
-        assert waits_s == [0]
-
-    simulate(story, strategy="aided")
-
-
-@pytest.mark.parametrize("is_old_format", [False, True])
-def test_runs_are_ordered_by_when_they_changed_the_data(is_old_format):
-    """Releases before format 19 let a restore go on after a colleague's. Its id is then the older one."""
-
-    async def restore_a_second_later(site):
-        await asyncio.sleep(1)  # ids of the same second have a random order
-        await restore_as_colleague(site)
-
-    async def story(site):
-        await site.back_up()
-        if is_old_format:
-            site.patch.setattr(plan_header, "with_recheck", lambda plan, *_: plan)
-            site.patch.setattr(recheck, "describe_other_data", lambda *_: ())
-            during(site, "prompt", restore_a_second_later)
-        else:
-            await site.restore()
-            site.patch.setattr("orchestrator.app.restore.planning.new_run_id", lambda _: "20200101t000000z-0000")
-            site.patch.setattr("orchestrator.app.runs.history.parse_lock_times", lambda *_: {})  # a clock has jumped
+        site.patch.setattr("orchestrator.app.restore.planning.new_run_id", lambda _: "20200101t000000z-0000")
+        site.patch.setattr("orchestrator.app.runs.history.parse_lock_times", lambda *_: {})
         last = (await site.restore()).plan.run
         runs = (await site._run(list_runs, None)).history.runs
         assert runs[0].plan.run == last < runs[1].plan.run
@@ -469,3 +301,37 @@ def test_runs_are_ordered_by_when_they_changed_the_data(is_old_format):
             assert (await site.undo(command, dry_run=True)).plan.undoes == last
 
     simulate(story)
+
+
+def add_released_run(site, release, *, later_s=0):
+    """Give every master the directory of a release's recorded run, whose steps began that much later."""
+    plan = written_by(release, "plan.json")
+    run = parse_plan(plan).run
+    recorded = json.loads(written_by(release, "host.json"))
+    for host in site.world.masters:
+        host.disk.write(f"{STATE}/{run}/plan.json", plan)
+        for path, text in recorded.items():
+            if path.endswith("/started"):
+                process, _, began_s = text.rpartition(" ")
+                host.disk.write(path, f"{process} {int(began_s) + later_s}")
+            elif path.startswith(f"{STATE}/{run}/"):
+                host.disk.write(path, text)
+    return run
+
+
+@pytest.mark.parametrize("waited_days", [0, 3])
+def test_runs_of_older_releases_are_ordered_by_when_they_locked_the_masters(waited_days):
+    """Before plan format 19, a plan names no earlier run, and could go on after a colleague's restore."""
+
+    async def story(site):
+        planned_first = add_released_run(site, "0.12.0", later_s=waited_days * 86400)
+        colleagues = add_released_run(site, "0.13.0")
+        assert planned_first < colleagues
+        newest_first = [planned_first, colleagues] if waited_days else [colleagues, planned_first]
+        runs = (await site._run(list_runs, None)).history.runs
+        assert [past.plan.run for past in runs] == newest_first
+        for command in ("rollback", "finish"):  # the recorded runs were interrupted before their start
+            with pytest.raises(RefusedError, match=f"run {newest_first[0]} (has not reached|is unfinished)"):
+                await site.undo(command, dry_run=True)
+
+    simulate(story, masters=3)

@@ -104,15 +104,15 @@ def test_a_check_that_refuses_another_command_names_one_with_the_option(command:
             assert all(set(OPTION.findall(options)) <= spellings(name) for name, options in NAMED.findall(completed))
 
 
-@pytest.mark.parametrize("command", sorted(all_commands()))
-def test_a_command_that_may_need_the_masters_keys_takes_the_override_that_it_advises(command: str) -> None:
+def test_a_command_that_may_need_the_masters_keys_takes_the_override_that_it_advises() -> None:
     """`--at before:` needs them to see when a deletion began."""
-    options = options_of(command)
-    if options.keys() & {"at", "encryption_config"}:
+    commands = {command for command in all_commands() if options_of(command).keys() & {"at", "encryption_config"}}
+    assert commands >= {"changes", "plan", "recover", "rehearse", "restore", "snapshot get", "snapshot replay"}
+    for command in sorted(commands):
         context = find_command(command).make_context(command, [], resilient_parsing=True)
         context.resilient_parsing = False
-        override = options["override"]
-        assert override.process_value(context, ["sudo-log"] if override.multiple else "sudo-log")
+        override = options_of(command)["override"]
+        assert "sudo-log" in override.process_value(context, ["sudo-log"] if override.multiple else "sudo-log"), command
 
 
 def test_an_error_is_completed_when_it_is_printed(monkeypatch, capsys) -> None:
