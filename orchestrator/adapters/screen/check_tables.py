@@ -12,7 +12,7 @@ from orchestrator.adapters.screen.layout import (
     print_rows,
     print_text,
 )
-from orchestrator.core.diagnosis.advice import Diagnosis
+from orchestrator.core.diagnosis.advice import OTHERWISE, Diagnosis
 from orchestrator.core.diagnosis.verdict import Question, Remedy
 from orchestrator.core.report.check.cluster_state import candidate_rows, state_rows
 from orchestrator.core.report.check.result import CheckResult
@@ -54,7 +54,7 @@ def print_diagnosis(console: Console, diagnosis: Diagnosis, render: Render) -> N
         # Waiting for a machine loses nothing, so it comes before the commands that give the machine up.
         is_first = diagnosis.verdict.if_lost or diagnosis.verdict.stale
         steps.insert(0 if is_first else len(steps), ("next", diagnosis.next_step))
-    for label, step in steps:
+    for label, step in sorted(steps, key=lambda choice: choice[0] == OTHERWISE):
         _print_step(console, step, render, f"{label}: ")
     if diagnosis.evidence:
         console.print()

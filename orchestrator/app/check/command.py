@@ -45,7 +45,7 @@ from orchestrator.engine.observe import Observation, suggest_new_host_key
 from orchestrator.errors import OrchestratorError
 lazy from orchestrator.app.check.candidates import read_candidates
 lazy from orchestrator.app.check.evidence import gather_evidence
-lazy from orchestrator.app.check.wal_trial import with_wal_trial
+lazy from orchestrator.app.check.wal_trial import with_copy_offer, with_wal_trial
 lazy from orchestrator.app.rebuild.trial import try_rebuild
 
 
@@ -117,6 +117,9 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
     diagnosis = diagnose(observations, findings)
     if diagnosis.backup_to_roll_forward:
         observations = await with_wal_trial(observations, diagnosis, request.identity, source, session)
+        diagnosis = diagnose(observations, findings)
+    if source and diagnosis.named_lacks_later_writes:
+        observations = await with_copy_offer(observations, source, request.identity, session)
         diagnosis = diagnose(observations, findings)
     restore = diagnosis.verdict.restore
     if restore and restore.with_secrets:

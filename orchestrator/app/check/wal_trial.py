@@ -5,6 +5,7 @@ from pathlib import Path
 
 from orchestrator.app.diagnosis.member_files import read_wal
 from orchestrator.app.replay.copies import find_copy_beside
+from orchestrator.app.replay.copy_offer import offer_copy
 from orchestrator.app.replay.snapshot import try_replay
 from orchestrator.app.replay.wal import open_wal
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
@@ -49,6 +50,20 @@ async def with_wal_trial(
         has_later_entries = any(reading.wal_index > raft_index for reading in readings)
         at = "end" if has_later_entries else None
     return replace(observations, wal_trial=WalTrial(backup.address, is_intact=False, at=at))
+
+
+async def with_copy_offer(
+    observations: Observations, named: ReadableSnapshot, identity: Path | None, session: Session
+) -> Observations:
+    """Try the WAL beside the typed snapshot, which no master's WAL continues."""
+    copy = await find_copy_beside(named, session)
+    if copy is None:
+        return observations
+    wal = await open_wal((), identity, session, await session.cluster(needs=()), named.address)
+    limit_s = WAL_TRIAL_S + reading_s(observations.snapshot_facts.size_bytes if observations.snapshot_facts else 0)
+    hosts = observations.facts.values()
+    offer = await offer_copy(named, observations.snapshot_versions, hosts, wal.with_copy(copy), limit_s)
+    return replace(observations, copy_offer=offer)
 
 
 def _last_entry(backup: Source, observations: Observations) -> int:

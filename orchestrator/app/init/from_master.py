@@ -232,12 +232,14 @@ def _with_new_master(facts: HostFacts, address: str, recorded: DiscoveredHosts) 
         )
     own = {address, *facts.machine.own_addresses}  # a lost worker's address may have been reused
     workers = tuple(worker for worker in recorded.workers if worker.address not in own)
-    return replace(recorded, masters=(DraftHost(name, address),), workers=workers)
+    return DiscoveredHosts((DraftHost(name, address),), workers=workers)
 
 
 def _new_master_notes(facts: HostFacts, recorded: DiscoveredHosts) -> tuple[str, ...]:
     masters = printable(join_names([master.name for master in recorded.masters])) or "not recorded"
     notes = [f"whether this is the right cluster: nothing on {facts.host} confirms it; its masters were {masters}"]
+    if others := printable(join_names([host.name for host in recorded.api_servers])):
+        notes.append(f"whether the API servers on {others} are lost too: add any that are not to `api_servers`")
     if len(recorded.masters) > 1:
         notes.append(
             "the other new masters: add a line `NAME: {address: ADDRESS}` for each, below this one in the inventory; "

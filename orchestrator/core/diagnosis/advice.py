@@ -25,6 +25,8 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.errors import KEY_FILE, Change, NextStep, suggest_command, suggest_external, suggest_variant
 from orchestrator.etcd.legacy import lacks_cluster_option
 
+OTHERWISE = "or"
+"""The condition of the choice that is the alternative to the next step."""
 _IF_LOST = "if lost for good"
 _AFTER_BLOCKERS = ", after resolving the blockers"
 _IF_TRUSTED = "if you trust it"
@@ -72,6 +74,16 @@ class Diagnosis:
         restores = filter(None, (final.restore, final.stale, *final.offers))
         backups = [restore for restore in restores if restore.source.kind is SourceKind.BACKUP]
         return next((restore.source for restore in backups if restore.at == "end"), None)
+
+    @property
+    def named_lacks_later_writes(self) -> bool:
+        """Whether the typed snapshot is advised or offered as it is, only because no master's WAL continues it."""
+        final = self.verdict.if_lost or self.verdict
+        named = self.state.named
+        if named is None or named.precedes_upgrade:
+            return False
+        restores = filter(None, (final.restore, *final.offers))
+        return any(restore.source.address == named.address and restore.at is None for restore in restores)
 
     def undo(self, evidence: Indication) -> NextStep | None:
         return evidence.undo or suggest_on_host(evidence.host, evidence.commands, self.inventory)
@@ -166,6 +178,7 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
         condition = "to keep the new addresses"
         yield condition + _AFTER_BLOCKERS if verdict.instead.blockers else condition, _restore(verdict.instead)
     yield from _choices_of_doubtful_data(verdict, state)
+    yield from _choices_of_replay(verdict, state)
     yield from _answers(verdict, state, observations)
     for source in state.sources:
         if verdict.cause and verdict.cause == source.way_back:
@@ -173,6 +186,18 @@ def _choices(verdict: Verdict, state: ClusterState, observations: Observations) 
             yield "if the cluster has run on other data since", salvage
     if verdict.step is Remedy.PUT_BACK:
         yield from _edits(state, observations.inventory)
+
+
+def _choices_of_replay(verdict: Verdict, state: ClusterState) -> Iterator[tuple[str, NextStep]]:
+    """Offer the restore with the copy's later writes or without them, whichever is not advised."""
+    restore = (verdict.if_lost or verdict).restore
+    offer = state.offer_for(restore.source) if restore else None
+    if restore is None or offer is None or offer.at is None:
+        return
+    identity = KEY_FILE if restore.source.is_encrypted else None
+    yield "to list those writes", suggest_command("changes", wal=[offer.copy], identity=identity)
+    if not verdict.blockers:
+        yield OTHERWISE, _restore(replace(restore, at=None if restore.at else offer.at))
 
 
 def _edits(state: ClusterState, inventory: Inventory) -> Iterator[tuple[str, NextStep]]:

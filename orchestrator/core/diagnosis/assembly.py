@@ -63,6 +63,7 @@ def assemble_state(observations: Observations, findings: Sequence[Finding] = ())
         misplacements=tuple(find_misplacements(observations)),
         archives=observations.archives,
         wal_trial=observations.wal_trial,
+        copy_offer=observations.copy_offer,
         moved=tuple(membership.moved),
         maybe_rejoined=tuple(member.host for member in members if may_have_rejoined(member.host, observations)),
     )

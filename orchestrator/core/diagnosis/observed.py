@@ -19,6 +19,7 @@ from orchestrator.core.hosts.membership import Membership
 from orchestrator.core.inventory.inventory import Host, Inventory
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
+from orchestrator.core.replay.copies import CopyOffer
 from orchestrator.core.replay.forecast import snapshot_time_s
 from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.runs.exclusions import Exclusion, find_exclusions
@@ -40,6 +41,7 @@ class Observations:
         backup_doubts: Why only the operator may choose each of these backups.
         readings: What each candidate for a restore holds, by its address.
         wal_trial: None unless the WALs after the advised backup were read.
+        copy_offer: None unless the WAL beside the typed snapshot was tried.
         snapshot: The value of `--snapshot` that the operator has typed, if any.
         snapshot_versions: The versions that this snapshot records.
         snapshot_facts: Its facts, which show whether a WAL can continue it.
@@ -71,6 +73,7 @@ class Observations:
     now_s: float = 0.0
     readings: Mapping[str, DataSummary | Flaw] = field(default_factory=dict)
     wal_trial: WalTrial | None = None
+    copy_offer: CopyOffer | None = None
     schedules: Mapping[str, MasterSchedule] | None = None
     files: Mapping[str, FileStates] = field(default_factory=dict)
     archives: Mapping[str, str] = field(default_factory=dict)

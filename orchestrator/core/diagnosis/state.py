@@ -7,6 +7,7 @@ from enum import Enum, StrEnum, auto
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.wal_trial import WalTrial
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
+from orchestrator.core.replay.copies import CopyOffer
 from orchestrator.core.model.finding import Finding
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.errors import NextStep
@@ -475,6 +476,7 @@ class ClusterState:
         maybe_rejoined: The excluded masters of which nothing can show whether an installer has joined them again.
         archives: For each host with a known secrets archive, the value of `put-back --from` that finds it.
         wal_trial: None unless the WALs after the advised backup were read.
+        copy_offer: None unless the WAL beside ``named`` was tried.
     """
 
     members: tuple[Member, ...]
@@ -507,6 +509,7 @@ class ClusterState:
     archives: Mapping[str, str] = field(default_factory=dict)
     stale_mounts: tuple[StaleMount, ...] = ()
     wal_trial: WalTrial | None = None
+    copy_offer: CopyOffer | None = None
     moved: tuple[str, ...] = ()
     maybe_rejoined: tuple[str, ...] = ()
 
@@ -559,6 +562,9 @@ class ClusterState:
 
     def has_alarm(self, name: str) -> bool:
         return name in (self.alarms or ())
+
+    def offer_for(self, source: Source) -> CopyOffer | None:
+        return self.copy_offer if self.named and source.address == self.named.address else None
 
     def member(self, host: str) -> Member:
         return next(member for member in self.members if member.host == host)

@@ -581,6 +581,8 @@ def _still_blocks(finding: Finding, source: Source, left_out: tuple[str, ...]) -
 def _point(source: Source, state: ClusterState) -> str | None:
     if source.precedes_upgrade:  # any later point may lie after the upgrade
         return None
+    if offer := state.offer_for(source):
+        return offer.advised_at
     if state.loss:
         return state.loss.at or None
     if state.wal_trial and state.wal_trial.backup == source.address:

@@ -18,6 +18,7 @@ from orchestrator.core.diagnosis.state import (
     SourceKind,
 )
 from orchestrator.core.diagnosis.verdict import Question, Remedy, Verdict, has_no_agreed_data, other_restores
+from orchestrator.core.replay.copies import CopyOffer, describe_offer
 from orchestrator.core.text import agree, format_age, format_duration, format_utc, join_names, pluralize
 
 _MAX_CAUSES = 3
@@ -383,7 +384,21 @@ def _restore(state: ClusterState, source: Source) -> str:
         return f"Restore {name}. An upgrade started after it, so later writes will not be replayed."
     if state.loss and state.loss.at:
         return f"Restore {name}, with the writes up to the deletion."
+    if offer := state.offer_for(source):
+        return _restore_with_copy(name, offer)
     return _restore_with_wal(name, source, state.wal_trial)
+
+
+def _restore_with_copy(name: str, offer: CopyOffer) -> str:
+    adds = _capitalized(describe_offer(offer))
+    if offer.at is None:
+        return f"Restore {name}. {adds}."
+    if offer.caveat:
+        return f"Restore {name} alone, because {offer.caveat}. {adds}: `or:` replays them."
+    return (
+        f"Restore {name}. {adds}; `or:` leaves them out. If a mistake caused the loss, the replay repeats it: "
+        "to stop earlier, give --at a time, or before:KIND/NAME."
+    )
 
 
 def _restore_with_wal(name: str, backup: Source, trial: WalTrial | None) -> str:

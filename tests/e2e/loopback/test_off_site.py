@@ -1,0 +1,14 @@
+"""All masters and the laptop are lost, and pasted commands restore the cluster from an object store."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+from tools.demo.hosts import LAPTOP_NAMESPACES
+
+
+def test_the_bucket_and_the_key_restore_every_uploaded_write(tmp_path):
+    day = [sys.executable, "-m", "tests.e2e.loopback.off_site_day", os.environ.get("SEED", "0"), tmp_path]
+    assert subprocess.run([*LAPTOP_NAMESPACES, *day], check=False, timeout=1200).returncode == 0
+    shutil.rmtree(tmp_path / "hosts")  # each member preallocates 128 MB
