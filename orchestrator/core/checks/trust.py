@@ -175,6 +175,19 @@ def check_published_ca(foreign: Mapping[str, Sequence[str]], *, is_live: bool) -
     yield on_hosts(warn(Check.OTHER_CA, "", what, remedy), hosts)
 
 
+def rejected_tokens(secrets: Sequence[str], key_files: Sequence[str]) -> Finding:
+    """Only warn: pods get projected tokens, and the new key may have been the point."""
+    what = (
+        f"the masters' service account key ({printable(join_names(key_files))}) has signed none of the token Secrets, "
+        f"so their tokens will be rejected: {printable(join_names(secrets))}"
+    )
+    remedy = (
+        "if you have the old public key, append it to that file on every master; otherwise recreate those Secrets "
+        "after the restore, and give their users the new tokens"
+    )
+    return warn(Check.TOKEN_SECRETS, "", what, remedy)
+
+
 def api_server_files(facts: HostFacts, flags: Sequence[str]) -> list[str]:
     """Return the paths that these flags of the host's API server name."""
     server = host_settings(facts).components.get(API_SERVER)

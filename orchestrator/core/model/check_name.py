@@ -140,6 +140,7 @@ class Check(StrEnum):
     STATIC_POD_UNREAD = "static-pod-unread"
     SUDO_LOG = "sudo-log"
     SUPERSEDED = "superseded"
+    TOKEN_SECRETS = "token-secrets"  # noqa: S105 - the name of a check
     TOOL = "tool"
     TOOLS = "tools"
     UNCONFIRMED_REPLAY = "unconfirmed-replay"

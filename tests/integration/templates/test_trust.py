@@ -8,8 +8,10 @@ from pathlib import Path
 
 import pytest
 import yaml
+from cryptography import x509
 
 from harness.certificates import CertificateAuthority
+from orchestrator.adapters.tokens import PublicKeys
 from orchestrator.core.hosts.parse_member import parse_trust
 from orchestrator.core.hosts.trust import Trust
 from tests.integration.templates.host import FakeHost, volume_values
@@ -72,6 +74,54 @@ def test_expired_certificate_is_reported(host: FakeHost) -> None:
     peer = make_certificate(host.root, "peer", timedelta(minutes=-30))
     trust, _ = query_trust(host, peer, peer, "")
     assert [certificate.state for certificate in trust.certificates] == ["expired"]
+
+
+def test_certificate_is_early_if_the_hosts_clock_is_before_its_start(host: FakeHost) -> None:
+    peer = make_certificate(host.root, "peer", TWO_MONTHS)
+    host.program("date", "echo 1000000000")
+    (certificate,) = query_trust(host, peer, peer, "")[0].certificates
+    assert certificate.state == "early"
+    assert certificate.is_valid_at(peer.stat().st_mtime)
+
+
+def test_only_public_keys_leave_the_host(host: FakeHost) -> None:
+    pairs = [CertificateAuthority.new("ca").new_pair(name) for name in "abc"]
+    (host.root / "private").write_bytes(pairs[0].key + pairs[1].key)
+    (host.root / "certificate").write_bytes(pairs[2].certificate)
+
+    result = host.look("observe/public_keys.sh", files=(host.root / "private", host.root / "certificate"))
+
+    expected = [x509.load_pem_x509_certificate(pair.certificate).public_key() for pair in pairs]
+    assert PublicKeys(result.stdout.encode()).keys == expected
+    assert "PRIVATE" not in result.stdout + result.stderr
+    host.program("openssl", "cat >/dev/null; exit 1")
+    assert host.look("observe/public_keys.sh", files=(host.root / "private",)).returncode != 0
+
+
+@pytest.mark.parametrize(
+    ("wal", "is_unstarted"),
+    [
+        (b"x" * 500, True),
+        (b"x" * 90_000, False),
+        (b"", False),
+        (bytes(32768) + b"x", False),
+        (b"x" + bytes(9000) + b"x", False),
+    ],
+    ids=["restored", "has served", "all zeros", "destroyed beginning", "hole"],
+)
+def test_damaged_wal_of_an_earlier_restore_has_served(host: FakeHost, wal: bytes, is_unstarted: bool) -> None:
+    member = host.root / "data/member"
+    files = {
+        "wal/0000000000000000-0000000000000000.wal": wal.ljust(200_000, b"\0"),
+        "snap/0000000000000001-0000000000000003.snap": b"x",
+        "snap/db": b"x",
+    }
+    for name, content in files.items():
+        (member / name).parent.mkdir(parents=True, exist_ok=True)
+        (member / name).write_bytes(content)
+    url = "https://127.0.0.1:1"
+    facts = host.facts("observe/volume.sh", **volume_values(member.parent, member, url, url))
+    assert ("unstarted_restore" in facts) is is_unstarted
 
 
 def test_invalid_certificate_is_reported_as_unread(host: FakeHost) -> None:
