@@ -333,7 +333,9 @@ class _UnfinishedJob:
         assert self.forecast_input.live is not None
         stored = self.forecast_input.snapshot.get("Job", self.name, "JobPods")
         live = self.forecast_input.live.get("Job", self.name, "JobPods")
-        return bool(stored and live and live.status.active and not (stored.status.active or self.pods))
+        if stored is None or live is None or self.pods:
+            return False
+        return bool(live.status.active > stored.status.active)
 
     def _can_keep_indexes(self, live_object: Outline) -> bool:
         return bool(live_object.status.completedIndexes) and live_object.spec.completions == self.job.spec.completions

@@ -79,3 +79,18 @@ def test_a_run_that_gets_its_first_pod_after_the_plan_is_not_repeated():
     assert restored["status"]["lastScheduleTime"] == RAN
     (held_back,) = result.document().held_back
     assert "interrupts" in held_back.meaning
+
+
+def test_with_etcd_destroyed_a_run_without_a_log_is_skipped_and_named():
+    async def story(site):
+        site.shop.add(cron_job(BEFORE))
+        await site.back_up()
+        site.destroy_etcd()
+        return await site.restore(), site.store.live.read("CronJob", "shop/night")
+
+    result, restored = simulate(story)
+
+    assert result.error is None
+    assert restored["status"]["lastScheduleTime"] >= RAN
+    assert f"CronJob shop/night may have run at {RAN}" in str(result.summary_lines())
+    assert "create job" in str(result.summary_lines())

@@ -60,8 +60,8 @@ def skipped_run(write: ProtectiveWrite) -> UnrepeatedRun | None:
     run = write.run
     if run is None and write.kind is WriteKind.SKIP_RUNS and not write.is_done:  # a plan before format 19
         return UnrepeatedRun(outcome=RunOutcome.UNKNOWN, cron_job=write.name, due_utc=write.argument)
-    if run is None or (run.outcome in (RunOutcome.SUCCEEDED, RunOutcome.WITHDRAWN) and not run.reverted):
-        return None
+    if run and run.outcome in (RunOutcome.SUCCEEDED, RunOutcome.WITHDRAWN):
+        return run if run.reverted else None
     return run
 
 

@@ -98,7 +98,7 @@ class Team:
     def has_renewed(self):
         return self.run_s and self.state == "succeeded" and self.role != "none"
 
-    def _cron_job(self, last_s=None, **spec):
+    def cron_job(self, last_s=None, **spec):
         last_s = last_s or latest_slot(self.schedule, "UTC", 0, SNAPSHOT_S)
         return cron_job(self.name, self.schedule, last_s, timeZone="UTC", **spec)
 
@@ -106,7 +106,7 @@ class Team:
         return [stored("Namespace", self.namespace), token(self.namespace, secret), *rbac(self.namespace, self.role)]
 
     def snapshot(self):
-        return [self._cron_job(), *self._surroundings(b"old")]
+        return [self.cron_job(), *self._surroundings(b"old")]
 
     def live(self):
         if self.action == "deletes the namespace":
@@ -114,7 +114,7 @@ class Team:
         objects = self._surroundings(b"new" if self.has_renewed else b"old")
         if self.action == "deletes the CronJob":
             return objects
-        objects.append(self._cron_job(self.run_s, suspend=self.action == "suspends the CronJob"))
+        objects.append(self.cron_job(self.run_s, suspend=self.action == "suspends the CronJob"))
         if self.run_s and self.action != "deletes the Job":
             spec = {"suspend": self.action == "suspends the Job"}
             objects.append(stored("Job", f"{self.name}-{self.run_s // 60}", spec, STATUSES[self.state]))
@@ -198,6 +198,27 @@ def test_no_run_happens_twice_or_is_skipped_in_silence(evidence, seed):
         named = text.count("create job")
         assert named <= 10
         assert named + counted(text) == report.count("create job") >= len(skipped)
+
+
+@pytest.mark.parametrize("role", ["narrow", "edit"])
+@pytest.mark.parametrize("action", [None, "deletes the namespace", *WITHDRAWALS[:3]])
+@pytest.mark.parametrize("state", ["succeeded", "failed"])
+@pytest.mark.parametrize("sees_objects", [True, False])
+def test_the_same_holds_for_a_run_that_the_snapshot_has_caught(role, action, state, sees_objects):
+    run_s = latest_slot("0 22 * * *", "UTC", 0, NOW_S)
+    team = Team("bank", "0 22 * * *", role, state, action, has_log=False, run_s=run_s)
+    job = f"{team.name}-{run_s // 60}"
+    caught = [team.cron_job(run_s), stored("Job", job, owner="CronJob night", creationTimestamp=format_utc(run_s))]
+
+    forecast, _ = protect(forecast_input([*team.snapshot(), *caught], team.live() if sees_objects else None, []))
+
+    may_have_renewed = team.has_renewed or action == "deletes the namespace" or not sees_objects
+    is_withdrawn = sees_objects and action in WITHDRAWALS
+    is_repeated = job in forecast.applications.restored.jobs
+    assert is_repeated == (role == "narrow" and may_have_renewed and not is_withdrawn)
+    assert (
+        f"Job {job} " in text_of(held_back_lines(plan_of(forecast), IN_RUNBOOK, None, lists_all=False))
+    ) != is_repeated
 
 
 def screens(snapshot, live=None, **fields):
