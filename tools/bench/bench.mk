@@ -9,6 +9,7 @@
 # make bench-objects   `recover` of 5,000 objects against `kubectl create` (4 minutes)
 # make bench-plan      CPU and memory of `plan` with 50,000 pods, also after autoscaling (CASE=autoscaled; ROUNDS=1 is a quick try)
 # make bench-wal       how fast an idle cluster fills the WAL (7 minutes)
+# make bench-pieces    the size and cost of the archiver's pieces of an idle control plane (17 minutes)
 BENCHES := bench-commands bench-services bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-wal
 
 .PHONY: $(BENCHES)
@@ -17,6 +18,9 @@ bench-transfer: export LAB_SUBNET ?= 172.30.80
 $(BENCHES): $(VENV_READY)
 	@.venv/bin/python -m tools.bench.$(@:bench-%=%)
 
-.PHONY: bench-disks
+.PHONY: bench-disks bench-pieces
 bench-disks: $(VENV_READY)
 	@DISKS=yes .venv/bin/python -m tests.e2e.real.disks.downtime
+
+bench-pieces: $(VENV_READY)
+	@.venv/bin/python -m tests.e2e.loopback.piece_sizes
