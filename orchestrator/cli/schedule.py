@@ -8,6 +8,7 @@ import typer
 
 from orchestrator.cli import options
 from orchestrator.cli.encryption import Unencrypted, refuse_contradiction
+from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.errors import UsageError
 lazy from orchestrator.adapters.screen.backup_tables import print_schedule_change
 lazy from orchestrator.adapters.screen.layout import print_whole
@@ -156,7 +157,9 @@ def status(
 
     Example: orchestrator backup status -i cluster.yml --nagios --warn-after 12h
     """
-    session = Session(inventory, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
+    is_default = inventory == Path(DEFAULT_INVENTORY)
+    used = None if place is not None and is_default else inventory  # a suggestion must not name a missing file
+    session = Session(used, host_timeout=host_timeout, quiet=quiet or nagios, workers_later=True)
     request = StatusRequest(warn_after, critical_after, prometheus, place)
     if not nagios:
         show(run_command(show_status if place is None else show_copy_status, request, session), session, as_json)

@@ -271,6 +271,8 @@ def merge_coverages(coverages: Iterable[WalCoverage]) -> tuple[tuple[WalWindow, 
     coverages = tuple(coverages)
     windows: dict[tuple[bool, int], WalWindow] = {}
     for window in sorted((each.window for each in coverages if each.window), key=lambda window: window.from_s):
+        if not window.is_live and window.from_s == window.until_s and windows:
+            continue  # a backup that is newer than the last piece
         windows.setdefault((window.is_live, 0 if window.is_live else window.until_s), window)
     gaps: dict[tuple[str, str], WalGap] = {}
     for gap in sorted((each.gap for each in coverages if each.gap), key=lambda gap: gap.after_s):

@@ -40,7 +40,8 @@ class CopyStatus(MonitorResult):
     def error(self) -> OrchestratorError | None:
         if self.level < Level.UNKNOWN:
             return None
-        return RefusedError(f"the copy is not usable as it is: {printable(describe_problem(self.problems[0]))}")
+        cause = printable(describe_problem(self.problems[0]))
+        return RefusedError(f"the copy's status is {self.level.name.lower()}: {cause}")
 
     @override
     def lines(self) -> Lines:
