@@ -54,6 +54,12 @@ def printed_texts(module):
             yield node.value
 
 
+def test_only_one_module_counts_the_rest_of_a_list():
+    assert [module for module, source in SOURCES.items() if re.search(r"and \{[^{}]*\} more\b", source)] == [
+        "core/text.py"
+    ]
+
+
 def test_only_one_module_builds_a_kubectl_command():
     """A bare kubectl would use the laptop's current context."""
     mention = r"kubectl (cannot|is not|does not|instead|to \w+)|`kubectl logs`"

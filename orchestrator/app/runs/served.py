@@ -16,7 +16,7 @@ from orchestrator.core.model.call import Script
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.restored_state import VerifiedHash
 from orchestrator.core.runs.progress import suggest_resume
-from orchestrator.core.text import pluralize, truncate_list, with_advice
+from orchestrator.core.text import MAX_LISTED, join_names, pluralize, truncate_list, with_advice
 from orchestrator.core.timeouts import SERVED_POLL_S, SERVED_WAIT_S
 from orchestrator.core.verification.api_check import (
     ApiCheckResult,
@@ -265,6 +265,6 @@ def old_pods_error(old_pods: OldPods) -> HaltedError | None:
         return None
     count = sum(len(names) for names in old_pods.values())
     summary = (
-        f"{pluralize(count, 'pod')} on {', '.join(truncate_list(tuple(old_pods)))} kept watches from before the restore"
+        f"{pluralize(count, 'pod')} on {join_names(tuple(old_pods), MAX_LISTED)} kept watches from before the restore"
     )
     return HaltedError(f"{summary}: changes may be missed until the containers restart", RESTART_OLD_PODS)

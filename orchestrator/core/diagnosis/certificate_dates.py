@@ -28,12 +28,11 @@ def explain_dates(host: Host, facts: HostFacts, invalid: Mapping[str, Certificat
 
 def _expired(host: Host, facts: HostFacts, expired: list[str]) -> Cause:
     commands = renewal_commands(host, facts, expired)
-    more = f" and {len(expired) - 1} more" if len(expired) > 1 else ""
     tool = "" if commands else " with the tool that issued them"
     remedy = f"renew them{tool}, and restart what uses them; a restore does not renew them"
     if commands and expired == [KUBELET_KUBECONFIG]:  # the new file embeds a certificate, which expires in turn
         remedy = "replace kubelet.conf; once the Node is Ready, `kubeadm init phase kubelet-finalize all` rotates it"
-    return Cause(f"certificates have expired: {expired[0]}{more}", remedy, commands)
+    return Cause(f"certificates have expired: {join_names(expired[:1], total=len(expired))}", remedy, commands)
 
 
 def _not_valid_yet(host: Host, facts: HostFacts, early: Mapping[str, Certificate]) -> Cause:

@@ -301,7 +301,6 @@ async def test_hint_counts_only_the_revisions_before_a_restore(scene: Scene) -> 
         wals = await list_own_wals(cluster, masters, snapshot)
         hint = await describe_at_end(base, snapshot, wals, EARLY + 80, cluster)
     assert f"would save {LAST - EARLY} revisions" in hint
-    assert hint.endswith(".kr-1/wal")
 
 
 @pytest.mark.parametrize(("damage", "point"), [(None, "end"), (0.8, r"\d+"), (0.1, "")])

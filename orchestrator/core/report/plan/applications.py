@@ -134,7 +134,7 @@ def check_lines(
     # Soon nothing else records whose data an orphaned disk holds.
     uncut = [effect for effect in effects if lists_all or effect.kind is EffectKind.DISK_ORPHANED]
     others = [effect for effect in effects if not lists_all and effect.kind is not EffectKind.DISK_ORPHANED]
-    texts = [*describe_effects(uncut, _FROM_PLAN), *describe_worst(others, _FROM_PLAN)]
+    texts = [*describe_effects(uncut, _FROM_PLAN), *describe_worst(others, _FROM_PLAN, "the report lists them")]
     if plan.applications and plan.applications.may_lack_workers:
         texts.append(UNSEEN_WORKERS)
     return tuple(("check", text) for text in texts)
