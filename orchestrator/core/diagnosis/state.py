@@ -7,8 +7,8 @@ from enum import Enum, StrEnum, auto
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.wal_trial import WalTrial
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
-from orchestrator.core.replay.copies import CopyOffer
 from orchestrator.core.model.finding import Finding
+from orchestrator.core.replay.copies import CopyOffer
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.errors import NextStep
 
