@@ -242,8 +242,8 @@ def _new_master_notes(facts: HostFacts, recorded: DiscoveredHosts) -> tuple[str,
         notes.append(f"whether the API servers on {others} are lost too: add any that are not to `api_servers`")
     if len(recorded.masters) > 1:
         notes.append(
-            "the other new masters: add a line `NAME: {address: ADDRESS}` for each, below this one in the inventory; "
-            "or rebuild only this one, and `join` them later"
+            "the other new masters: add a line `NAME: {address: ADDRESS}` for each to the inventory's masters; "
+            "or rebuild only this master, and `join` them later"
         )
     return tuple(notes)
 

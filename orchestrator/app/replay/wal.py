@@ -20,6 +20,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.backups.wal_pieces import Piece
 from orchestrator.core.backups.writers import read_untrusted
+from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
@@ -76,7 +77,12 @@ class WalAccess:
     found: WalCopy | None = None
 
     def with_copy(self, found: WalCopy | None) -> WalAccess:
-        return replace(self, sources=[*self.sources, *found.sources], found=found) if found else self
+        if found is None:
+            return self
+        # The new machines of a rebuild have no WAL that could have been missed.
+        empty = {host for host, facts in self.facts_by_host.items() if is_empty(facts)}
+        unread = {host: reason for host, reason in self.unread.items() if host not in empty}
+        return replace(self, sources=[*self.sources, *found.sources], unread=unread, found=found)
 
     def without_copy(self) -> WalAccess:
         return replace(self, sources=[source for source in self.sources if not source.is_found], found=None)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from harness.kubernetes_objects import object_bytes
 from orchestrator.core.backups.wal_pieces import parse_piece
+from orchestrator.core.text import format_utc
 from tests.e2e.manual_restores.layouts import as_kubeadm, speed_up_standins
 from tests.support.age_keys import make_age_key
 from tests.support.s3 import serving_this_process
@@ -145,6 +146,21 @@ def replay_faulty_copy(day, generator):
     day.s3.objects = intact
 
 
+def ask_for_the_image(day, restore):
+    """Without etcd's image, the advice pulls it. The stand-in has no registry, so the test puts it back."""
+    images = [next(day.path(host, "/var/lib/docker/images").glob("etcd_*")) for host in day.masters]
+    for image in images:
+        image.rename(image.with_name("away"))
+    refused = day.run(restore, (64,))
+    assert "a binary of etcd 3." in refused.stderr
+    assert re.search(r"\n  orchestrator restore (?!.*--at).*--with-secrets", refused.stderr)
+    pull, _, retry = printed("next", refused).partition(" && ")
+    assert "the stand-in has no registry" in day.run(f"{pull} 2>&1", (1,)).stdout
+    assert sorted(retry.split()) == sorted(restore.split())
+    for image in images:
+        image.with_name("away").rename(image)
+
+
 def assert_unbroken(keys, needed):
     assert sorted(keys) == [f"{NUMBERED}{number:03}" for number in range(len(keys))]
     assert len(keys) >= needed
@@ -168,6 +184,9 @@ async def live_through(seed, directory, s3):
     assert "--at" not in printed("or", checked)
     assert "numbered" in day.run(printed("to list those writes", checked)).stdout
     assert "--at end" in printed("next", day.run(f"{printed('or', checked)} --dry-run"))
+    ask_for_the_image(day, printed("next", checked))
+    earlier = printed("next", checked).replace("--at end", f"--at {format_utc(day.written_s[2])}")
+    assert "rolled forward" in day.run(f"{earlier} --dry-run").stdout
     restored = day.run(f"{printed('next', checked)} --confirm prod")
     assert "confirming the replay with a temporary etcd" in restored.stderr
     for host in day.masters:

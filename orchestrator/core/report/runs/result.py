@@ -313,6 +313,8 @@ def _kubeconfig_lines(plan: Plan, kubectl: KubectlCommand) -> Lines:
     """Whatever has destroyed the masters may have destroyed the operator's kubeconfig too."""
     if plan.kind is not PlanKind.RESTORE or not plan.rebuilt_hosts:
         return ()
+    if kubectl.master is None and any(finding.name == Check.API_LOGIN for finding in plan.findings):
+        return (("kubeconfig", "no master is known to have one; the old ones stay valid with the old CA"),)
     inventory = kubectl.inventory or plan.inventory
     master = inventory.host(kubectl.master) if kubectl.master else inventory.masters[0]
     path = master.admin_kubeconfig or master.paths.kubeconfig
