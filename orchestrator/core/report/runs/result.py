@@ -20,12 +20,7 @@ from orchestrator.core.plans.put_back import undoes_put_back
 from orchestrator.core.report.documents import ResultDocument, SuggestedCommand
 from orchestrator.core.report.error import down_json
 from orchestrator.core.report.output import Lines, Suggesting, Summary, with_placeholder_note
-from orchestrator.core.report.plan.applications import (
-    check_lines,
-    effects_by_subject,
-    effects_to_check,
-    release_lines,
-)
+from orchestrator.core.report.plan.applications import check_lines, effects_by_subject, effects_to_check, release_lines
 from orchestrator.core.report.plan.overview import (
     describe_masters,
     describe_set_aside,
@@ -48,6 +43,7 @@ from orchestrator.core.runs.pod_steps import HELD_ADVICE
 from orchestrator.core.runs.result import RunResult
 from orchestrator.core.runs.unresumable import KEEP_RUNNING
 from orchestrator.core.text import (
+    MAX_LISTED,
     ShellLine,
     format_duration,
     group_reasons,
@@ -157,7 +153,7 @@ class CompletedRun(Summary, Suggesting):
         if short_forms:
             lines += (("", f"each `sh` file acts on {self.kubectl.master}; the report has the commands in full"),)
         if self.next_backup:
-            lines += (("WAL archive", "no moment from here on can be recovered until the next backup; to take one:"),)
+            lines += (("WAL archive", "`--at` cannot recover new writes until the next backup; to take one:"),)
             lines += (("", ShellLine(self.render(self.next_backup))),)
         lines += _kubeconfig_lines(self.plan, self.kubectl)
         if missing := self.missing_schedule:
@@ -243,7 +239,7 @@ class CompletedRun(Summary, Suggesting):
             lines.append(("workers", _describe_workers(plan, result)))
         lines += worker_lines(plan, result)
         lines += _missed_host_lines(result)
-        old_pods = [f"{host}: {', '.join(truncate_list(names))}" for host, names in result.old_pods.items()]
+        old_pods = [f"{host}: {join_names(names, MAX_LISTED)}" for host, names in result.old_pods.items()]
         lines += [("old pods", text) for text in truncate_list(old_pods)]
         if result.old_pods:
             lines.append(("", "they started before this run, so their watches miss changes until you restart them"))
@@ -538,10 +534,10 @@ def _describe_workers(plan: Plan, result: RunResult) -> str:
         return f"failed: {join_names(result.failed_workers)}; workers have stale watches until they are restarted"
     skipped = join_names([host.name for host in (*plan.inventory.skipped, *plan.inventory.passed_over)])
     if restarted := restarted_workers(plan):
-        verb = "rebooted" if reboots_workers(plan) else "restarted"
+        state = "rebooted and Ready" if reboots_workers(plan) else "restarted and Ready"
         if plan.bump and plan.inventory.policies.workers.restart is Restart.IF_NEEDED:
-            verb = "resynced"
-        return f"{len(restarted)} {verb} and Ready" + (f"; skipped: {skipped}" if skipped else "")
+            state = "Ready, and up to date with the restored data"
+        return f"{len(restarted)} {state}" + (f"; skipped: {skipped}" if skipped else "")
     if skipped:
         return f"skipped: {skipped}"
     phase = plan.phase(PhaseName.WORKERS)
