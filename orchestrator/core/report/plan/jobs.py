@@ -175,11 +175,11 @@ def _with_circumstances(state: str, run: UnrepeatedRun) -> str:
 def _start_command(full_name: str, run: UnrepeatedRun, kubectl: KubectlCommand) -> str:
     namespace, _, name = full_name.partition("/")
     suffix = int(to_unix_time(run.due_utc)) if run.due_utc else "again"
-    stem = name[:_LONGEST_STEM].rstrip(".")  # no part of a name may begin with a hyphen
+    stem = name[:_LONGEST_STEM].strip(".-")  # no part of a name may begin with a hyphen
     new_name = f"{stem}-{suffix}"
     if run.cron_job:
         source = f"--from=cronjob/{run.cron_job.partition('/')[2]}"
-        return kubectl.line("-n", namespace, "create", "job", source, "--", new_name)
+        return kubectl.line("-n", namespace, "create", "job", source, new_name)
     # A finished Job cannot be started again, and its copy must get a selector of its own.
     copy = {
         "metadata": {"name": new_name, "labels": _GENERATED_LABELS, "ownerReferences": None},

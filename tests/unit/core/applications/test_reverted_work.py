@@ -256,7 +256,7 @@ def test_the_plan_names_the_run_and_the_object_with_the_command():
 
     assert "CronJob shop/night will not repeat its run of 2030-01-02T02:00:00Z" in sentence
     assert "Deployment shop/web" in sentence
-    assert command.endswith(f" -n shop create job --from=cronjob/night -- night-{RUN_S}")
+    assert command.endswith(f" -n shop create job --from=cronjob/night night-{RUN_S}")
 
 
 def installer(state, owner="", **spec):
