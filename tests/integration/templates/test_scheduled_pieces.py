@@ -7,6 +7,7 @@ import os
 import random
 import shlex
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
@@ -22,6 +23,7 @@ from tests.integration.cli.command import run_forked
 from tests.integration.templates.archiving_master import GIB_IN_KIB, Master, disk, name
 from tests.integration.templates.host import FakeHost
 from tests.integration.templates.scheduled import run
+from tests.support.age_keys import make_age_key
 
 STORE = 'store "$NAME" "$FILE"'
 NEW_FILES_ONLY = '[ ! -e "{0}/$1" ] && mkdir -p "{0}/$(dirname "$1")" && cp "$2" "{0}/$1"'
@@ -187,11 +189,11 @@ def test_master_lists_its_pieces_once_the_segment_itself_is_gone(master: Master)
     assert listed() == [(WalPlace.ARCHIVE, 1)]
 
 
-def replay_copy(copy: Path, point: str, target: Path) -> tuple[int, str, int]:
+def replay_copy(copy: Path, point: str, target: Path, *options: str) -> tuple[int, str, int]:
     """Return the exit code, the error and, if it has succeeded, the revision."""
     target.unlink(missing_ok=True)
     argv = ["snapshot", "replay", f"{copy}/", "--wal", f"{copy}/", "--at", point, "--to", str(target), "--json"]
-    result = run_forked(argv, PATH="")
+    result = run_forked([*argv, *options], PATH="")
     document = json.loads(result.out)
     return result.code, result.out, document.get("replay", {}).get("revision", 0)
 
@@ -243,3 +245,41 @@ def test_copy_of_two_real_members_has_every_write_but_the_last_and_survives_faul
 
     shutil.copy(pieces[1], pieces[0])
     assert replay_copy(copy, "2", end)[2] == 2
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("seed", range(2))
+def test_encrypted_copy_has_every_acknowledged_write_across_crashes_and_segments(host: FakeHost, seed: int) -> None:
+    rng = random.Random(seed)
+    copy = host.root / "copy"
+    key, recipient = make_age_key(host.root / "key.txt")
+    (member,) = snapshots.members("etcd0")
+    host.program("store", NEW_FILES_ONLY.format(copy))
+    host.program("kublr", f'{snapshots.ETCDCTL} --endpoints={member.client_url} snapshot save "$4"')
+    master = Master(host, host.member / "wal", client_url=member.client_url)
+    revision = 1
+    for life in range(3):
+        process = snapshots.start(member, host.member.parent)
+        try:
+            wait_until_healthy(member)
+            if life == 0:
+                snapshots.wait_for_cluster_version(member)
+                master.install(recipient, upload=STORE)
+                assert run(host, host.state / "backup-prod-1.sh") == 0
+            for filler_mb in rng.sample([0, 0, 25], 3):
+                for _ in range(filler_mb):  # This fills a segment without growing the database.
+                    snapshots.delete(member, "x" * 1_000_000)
+                revision += 1
+                snapshots.put(member, f"/registry/numbers/{revision}", rng.choice([bytes(300_000), b"short"]))
+                archive(master)
+                upload(master)
+        finally:
+            process.kill()
+            process.wait()
+    assert master.numbers()[0], "no segment was closed"
+    assert replay_copy(copy, "end", host.root / "end.db", "--identity", str(key))[2] == revision
+
+
+def wait_until_healthy(member: snapshots.Member) -> None:
+    argv = ("curl", "-fs", "--noproxy", "*", "--retry", "30", "--retry-all-errors", "--retry-delay", "1")
+    subprocess.run((*argv, f"{member.client_url}/health"), check=True, capture_output=True)
