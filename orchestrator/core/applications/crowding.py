@@ -16,7 +16,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from orchestrator.core.applications.forecast_input import ForecastInput
-from orchestrator.core.applications.successors import vacated_places, workload_of
+from orchestrator.core.applications.successors import controller_of, vacated_places, workload_of
 from orchestrator.kubernetes.demands import HOST_PORT, amounts, demands
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating
@@ -164,14 +164,17 @@ class _Mixing:
             yield from (pod for pod in self._by_namespace.get(namespace, ()) if _is_selected(pod, rule))
 
     def _read(self, store: OutlineStore, names: Iterable[str]) -> Iterator[tuple[str, _Pod]]:
+        workloads: dict[_Workload, _Workload] = {}  # so that a ReplicaSet is not decoded for each of its pods
         for name in names:
             pod = store.get("Pod", name, "PodScheduling")
             if pod is None or has_ended(pod):
                 continue
             namespace = name.partition("/")[0]
-            workload = workload_of(self._snapshot, name, pod)
+            owner = controller_of(name, pod) or ("Pod", name)
+            if owner not in workloads:
+                workloads[owner] = workload_of(self._snapshot, name, pod)
             labels = as_mapping(pod.metadata.labels)
-            yield name, _Pod(namespace, workload, pod.spec.nodeName, labels, required_rules(pod, namespace))
+            yield name, _Pod(namespace, workloads[owner], pod.spec.nodeName, labels, required_rules(pod, namespace))
 
 
 def _is_selected(pod: _Pod, rule: PodRule) -> bool:

@@ -44,11 +44,11 @@ def vacated_places(forecast_input: ForecastInput, live: OutlineStore) -> list[st
 
 def workload_of(snapshot: OutlineStore, name: str, pod: Outline) -> tuple[str, str]:
     """Return the kind and the name of a pod's controller, or of its ReplicaSet's. A pod without one is its own."""
-    kind, owner = _controller(name, pod) or ("Pod", name)
+    kind, owner = controller_of(name, pod) or ("Pod", name)
     replica_set = snapshot.get(kind, owner) if kind == "ReplicaSet" else None
     if replica_set is None:
         return kind, owner
-    return _controller(owner, replica_set) or (kind, owner)
+    return controller_of(owner, replica_set) or (kind, owner)
 
 
 def match_successors(
@@ -96,13 +96,13 @@ def _by_owner(
         pod = store.get("Pod", name)
         if pod is None or has_ended(pod) or is_terminating(pod) or has_lasting_volume(pod):
             continue
-        owner = _controller(name, pod)
+        owner = controller_of(name, pod)
         if owner and owner[0] in ("ReplicaSet", "DaemonSet") and is_wanted(name, pod):
             groups[owner][name] = pod.spec.nodeName
     return groups
 
 
-def _controller(name: str, one: Outline) -> tuple[str, str] | None:
+def controller_of(name: str, one: Outline) -> tuple[str, str] | None:
     for owner in one.metadata.ownerReferences:
         if owner.controller:
             return qualified_kind(owner.kind, owner.apiVersion), f"{name.partition('/')[0]}/{owner.name}"
@@ -113,7 +113,7 @@ def _is_replaceable(snapshot: OutlineStore, live: OutlineStore, kind: str, name:
     """Return False for a `Recreate` Deployment, and for a workload whose template the restore reverts."""
     workload = snapshot.get(kind, name)
     if workload and kind == "ReplicaSet":
-        kind, name = _controller(name, workload) or (kind, name)
+        kind, name = controller_of(name, workload) or (kind, name)
         if kind != "Deployment":  # only the pods' specs can be compared
             return True
         workload = snapshot.get(kind, name)
