@@ -7,7 +7,7 @@
 # make bench-wide      many workers behind a bastion, restored over a thin and a fast uplink (WORKERS, MS, MBIT_S)
 # make bench-transfer  copy one file to every master over a slow link: orchestrator, scp, Ansible (SIZE, MBIT_S)
 # make bench-objects   `recover` of 5,000 objects against `kubectl create` (4 minutes)
-# make bench-plan      CPU and memory of `plan` with 50,000 pods, also after autoscaling (CASE=autoscaled; ROUNDS=1 is a quick try)
+# make bench-plan      CPU and memory of `plan` with 50,000 pods, also after autoscaling (CASE=autoscaled, AGAINST=COMMIT; ROUNDS=1 is a quick try)
 # make bench-wal       how fast an idle cluster fills the WAL (7 minutes)
 # make bench-pieces    the size and cost of the archiver's pieces of an idle control plane (17 minutes)
 BENCHES := bench-commands bench-services bench-real bench-disaster bench-wide bench-transfer bench-objects bench-plan bench-wal

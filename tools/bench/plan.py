@@ -4,21 +4,25 @@ The cluster is real kubeadm with one master and one worker. The other Nodes and 
 the API server and the controllers are stopped.
 """
 
+import json
 import os
-import re
 import shutil
 import sys
 import tempfile
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import NamedTuple
 
 import yaml
 
-from harness.laptop import Laptop
+from harness.laptop import Laptop, with_release
 from harness.real.applications import MASTER
 from harness.real.cluster import RealCluster
 from harness.real.hosts import Hosts, Machines, log_progress
 from harness.snapshots import delete_operation
+from orchestrator.core.model.applications import WriteKind
 from tools.bench.machine import describe_machine, load_average
 from tools.bench.plan_workload import (
     DISKS,
@@ -117,30 +121,71 @@ def compare(inventory: Path, snapshot: Path, homes: Path, member: Member) -> Non
         print(f"{name}: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
 
 
-def move_pods(real: RealCluster, snapshot: Path, member: Member, original: Keys) -> None:
-    """Save a snapshot with the StatefulSets' pods on autoscaled Nodes. Replace those Nodes, and move other pods."""
+def add_pool(member: Member, original: Keys) -> None:
+    """Put the StatefulSets' pods on autoscaled Nodes."""
     for node in range(POOL_NODES):
         write_changes(member, {}, pool_keys(original, 0, node))
-    real.save_snapshot(snapshot)
+
+
+def move_pods(member: Member, original: Keys) -> None:
+    """Replace the autoscaled Nodes, and move other pods."""
     for node in range(POOL_NODES):
         write_changes(member, pool_keys(original, 0, node), pool_keys(original, 1, node))
     for team in range(TEAMS):
         write_changes(member, *rescheduled_keys(original, team))
 
 
-def measure_moved(inventory: Path, snapshot: Path, homes: Path) -> None:
-    laptop = Laptop(homes / "current", None)
-    plan = ["plan", "-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy"]
-    print(laptop.run(*plan))
-    shown = laptop.run(*plan, "--steps")
-    kept = re.search(r"([0-9,]+) pods that only moved", " ".join(shown.out.split()))
-    if kept is None or int(kept[1].replace(",", "")) <= 2 * TEAMS:
-        raise SystemExit("the plan does not keep the moved pods, so its time would mean nothing")
-    command = [*laptop.program, *plan, "--quiet"]
-    rounds = [("plan", measure_command(command, laptop.environment())) for _ in range(round_count())]
-    cpu_s, memory_mb = medians(rounds, "plan")
-    print(f"after {POOL_NODES} Nodes have left, {POOL_NODES} have joined, and {kept[1]} moved pods stay:")
-    print(f"plan: {cpu_s:.1f} s of CPU, {memory_mb:.0f} MB")
+class PlanRound(NamedTuple):
+    release: str
+    usage: ProcessUsage
+    kept_pods: int
+
+
+def measure_plan(release: str, laptop: Laptop, arguments: Sequence[str]) -> PlanRound:
+    """Count the kept pods of the measured plan itself: under load, each plan reads another number of them."""
+    to_file = ["sh", "-c", 'exec "$@" > plan.json', "sh"]
+    usage = measure_command([*to_file, *laptop.program, *arguments, "--json"], laptop.environment(), laptop.home)
+    plan = json.loads((laptop.home / "plan.json").read_text())["plan"]
+    placement = plan.get("placement") or {}
+    kept_pods = sum(write["kind"] == WriteKind.CARRY_POD for write in placement.get("writes", ()))
+    return PlanRound(release, usage, kept_pods)
+
+
+def measure_moved(inventory: Path, snapshot: Path, homes: Path, move: Callable[[], None]) -> None:
+    """Plan before and after ``move``. The difference is what the kept pods cost.
+
+    `AGAINST` is the commit of a release, which then takes turns with this code.
+    """
+    current = Laptop(homes / "current", None)
+    current.home.mkdir()
+    laptops = {"this code": current}
+    if commit := os.environ.get("AGAINST"):
+        laptops[commit] = with_release(current, commit)
+    arguments = ["plan", "-i", str(inventory), "--snapshot", str(snapshot), "--override", "quorum-healthy"]
+
+    def measure(release: str) -> PlanRound:
+        return measure_plan(release, laptops[release], arguments)
+
+    for release in laptops:
+        measure(release)  # compiles the bytecode
+    unmoved = run_in_turns(laptops, measure, round_count())
+    move()
+    moved = run_in_turns(laptops, measure, round_count())
+    if any(one.kept_pods <= 2 * TEAMS for one in moved):
+        raise SystemExit("a plan does not keep the moved pods, so its time would mean nothing")
+    print(f"after {POOL_NODES} Nodes have left, and {POOL_NODES} have joined:")
+    for release in laptops:
+        unmoved_s = median(one.usage.cpu_s for one in unmoved if one.release == release)
+        print(f"{release}: {describe_cost([one for one in moved if one.release == release], unmoved_s)}")
+
+
+def describe_cost(rounds: Sequence[PlanRound], unmoved_s: float) -> str:
+    kept_pods = median(one.kept_pods for one in rounds)
+    cpu_s = median(one.usage.cpu_s for one in rounds)
+    memory_mb = median(one.usage.anonymous_bytes for one in rounds) / 1e6
+    pod_ms = median(1000 * (one.usage.cpu_s - unmoved_s) / one.kept_pods for one in rounds)
+    total = f"{cpu_s:.1f} s of CPU ({unmoved_s:.1f} s before they moved), {memory_mb:.0f} MB"
+    return f"{kept_pods:,.0f} pods stay; {total}; {pod_ms:.2f} ms for each kept pod"
 
 
 def round_count() -> int:
@@ -164,8 +209,9 @@ def main() -> int:
             member = fill(real, snapshot, before, after)
             if os.environ.get("CASE") != "autoscaled":
                 compare(real.inventory, snapshot, Path(directory), member)
-            move_pods(real, snapshot, member, before)
-            measure_moved(real.inventory, snapshot, Path(directory))
+            add_pool(member, before)
+            real.save_snapshot(snapshot)
+            measure_moved(real.inventory, snapshot, Path(directory), partial(move_pods, member, before))
     finally:
         real.down()
     print(describe_machine(load_before))
