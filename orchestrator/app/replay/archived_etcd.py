@@ -42,7 +42,9 @@ async def find_archived_etcd(backup: ReadableSnapshot, wal: WalAccess) -> Archiv
 def suggest_pull(image: str, facts_by_host: Mapping[str, HostFacts], inventory: Inventory) -> NextStep | None:
     """Pull the image on one master, as a rebuild would. No binary can be copied out of CRI-O's images."""
     for name, facts in facts_by_host.items():
-        runtime = runtime_unit(inventory.host(name), facts)
+        # Without a kubelet's settings, the inventory has only the distribution's default.
+        active = [unit.removesuffix(".service") for unit, state in facts.machine.runtimes.items() if state == "active"]
+        runtime = active[0] if len(active) == 1 else runtime_unit(inventory.host(name), facts)
         if runtime == "docker":
             return suggest_on_host(name, [shell_line(("docker", "pull", image))], inventory)
         if runtime == "containerd":
