@@ -27,6 +27,7 @@ FOREIGN_OPTIONS = {
     "--config-file",
     "--enable-v2",
     "--etcd-servers",
+    "--context",
     "--control-plane",
     "--file",
     "--format",
