@@ -254,7 +254,8 @@ def _kubectl_command(api: HostApiClient | Kubectl, request: RecoverRequest) -> K
     if isinstance(api, Kubectl):
         return local_kubectl(str(request.kubeconfig), api.context)
     cluster = api.cluster
-    own = kubectl_on(cluster.inventory.host(api.host), api.access.kubeconfig, cluster.inventory)
+    host = cluster.inventory.host(api.host)
+    own = kubectl_on(host, api.access.kubeconfig, cluster.inventory, cluster.connections.failures)
     if own.has_placeholder:
         return cluster.kubectl(cluster.inventory)
     return from_this_laptop(own, cluster.inventory, cluster.with_sudo_password)

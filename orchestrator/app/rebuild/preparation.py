@@ -2,7 +2,8 @@
 
 import asyncio
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from copy import replace
+from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 from pathlib import Path
@@ -185,7 +186,8 @@ async def _observe(cluster: Cluster) -> dict[str, HostFacts]:
     declared = cluster.inventory
     observation = await cluster.observe([host.name for host in declared.hosts_to_stop])
     # Observing an empty machine fills the inventory with guesses. The archive's files are more reliable.
-    cluster.inventory = declared
+    hosts = tuple(replace(host, kubectl=cluster.inventory.host(host.name).kubectl) for host in declared.hosts)
+    cluster.inventory = replace(declared, hosts=hosts)
     return observation.facts_by_host
 
 

@@ -187,5 +187,5 @@ def _comparable_inventory(inventory: Inventory, ignored: Collection[str]) -> str
         if host.name not in ignored:
             portable = replace(host, key=None, known_hosts=(), config=None)
             paths = replace(host.paths, kubeconfig="")
-            hosts.append(replace(portable, node="", paths=paths, kubectl="", admin_kubeconfig=""))
+            hosts.append(replace(portable, node="", paths=paths, kubectl="", admin_kubeconfig="", api_url=""))
     return canonical_json(replace(inventory, hosts=tuple(hosts)))

@@ -8,7 +8,7 @@ from copy import replace
 
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import CRI_RUNTIMES, DOCKER, ControlPlaneComponent, node_name
-from orchestrator.core.hosts.network import is_loopback
+from orchestrator.core.hosts.network import https_url, is_address, is_loopback
 from orchestrator.core.inventory.declared import Paths, Units
 from orchestrator.core.inventory.inventory import Host, Inventory, Role
 from orchestrator.core.inventory.values import is_host_path
@@ -42,8 +42,12 @@ def complete_inventory(inventory: Inventory, facts_by_host: Mapping[str, HostFac
             paths=replace(host.paths, kubeconfig=find_kubeconfig(host, facts) or host.paths.kubeconfig),
         )
         if host.role in (Role.MASTER, Role.API) and host.name in facts_by_host:
-            admin_kubeconfig = _find_admin_kubeconfig(host, facts)
-            completed = replace(completed, kubectl=facts.machine.kubectl, admin_kubeconfig=admin_kubeconfig)
+            completed = replace(
+                completed,
+                kubectl=facts.machine.kubectl,
+                admin_kubeconfig=_find_admin_kubeconfig(host, facts),
+                api_url=_find_api_url(facts) if inventory.distribution == "kubeadm" else "",
+            )
         hosts.append(completed)
     return replace(inventory, hosts=tuple(hosts))
 
@@ -53,6 +57,13 @@ def _find_admin_kubeconfig(host: Host, facts: HostFacts) -> str:
     found = find_kubeconfig(host, facts)
     controller_manager = facts.pod_flags(ControlPlaneComponent.CONTROLLER_MANAGER).get("kubeconfig")
     return "" if found in (controller_manager, _ROOT_KUBECONFIG) else found
+
+
+def _find_api_url(facts: HostFacts) -> str:
+    """Use the advertised address, which kubeadm always puts into the certificate."""
+    address = facts.pod_flags(ControlPlaneComponent.API_SERVER).get("advertise-address", "")
+    listens_there = facts.api.address in ("", address)
+    return https_url(address, facts.api.port) if is_address(address) and listens_there else ""
 
 
 def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: Mapping[str, HostFacts]) -> Inventory:
@@ -69,7 +80,8 @@ def complete_from_plan(inventory: Inventory, planned: Inventory, facts_by_host: 
         units = host.units if shows_runtime else _with_runtime(host.units, planned_host.units.runtime)
         node = host.node if is_node_name_known(host, facts) else planned_host.node
         admin_kubeconfig = host.admin_kubeconfig or planned_host.admin_kubeconfig
-        hosts.append(replace(host, node=node, units=units, admin_kubeconfig=admin_kubeconfig))
+        api_url = host.api_url or planned_host.api_url
+        hosts.append(replace(host, node=node, units=units, admin_kubeconfig=admin_kubeconfig, api_url=api_url))
     return replace(inventory, hosts=tuple(hosts))
 
 

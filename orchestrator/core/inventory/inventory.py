@@ -66,6 +66,7 @@ class Host(Settings):
 
     ``name`` is the host's name in the inventory, and ``node`` is the name of its Kubernetes Node. ``kubectl``
     and ``admin_kubeconfig`` are the paths for suggested commands, if a control plane host has them.
+    ``api_url`` leads to its own API server, if that is known to have a certificate for the address.
     """
 
     name: Name
@@ -75,6 +76,7 @@ class Host(Settings):
     advertise_address: Address | None = None
     kubectl: str = Field(default="", exclude_if=operator.not_)
     admin_kubeconfig: str = Field(default="", exclude_if=operator.not_)
+    api_url: str = Field(default="", exclude_if=operator.not_)
 
 
 class Inventory(Frozen):

@@ -101,11 +101,14 @@ def host_kubectl(path: str, kubeconfig: str) -> KubectlCommand:
     return KubectlCommand((program, "--kubeconfig", kubeconfig))
 
 
-def kubectl_on(host: Host, kubeconfig: str, inventory: Inventory) -> KubectlCommand:
+def kubectl_on(host: Host, kubeconfig: str, inventory: Inventory, down: Collection[str] = ()) -> KubectlCommand:
     """Return the command for this host and one of its kubeconfigs, if the host has kubectl."""
     if not (host.kubectl and kubeconfig):
         return WITHOUT_MASTER
     prefix = host_kubectl(host.kubectl, kubeconfig).prefix
+    lacks_master = inventory.left_out or inventory.gone or any(other.name in down for other in inventory.hosts_to_stop)
+    if lacks_master and host.api_url:  # the kubeconfig's server may be that master
+        prefix += ("--server", host.api_url)
     return KubectlCommand(prefix, host.name, inventory, host.sudo is Sudo.PASSWORD)
 
 
@@ -113,7 +116,7 @@ def choose_kubectl(inventory: Inventory, down: Collection[str] = ()) -> KubectlC
     """Return the command for the first control plane host that can run it. ``inventory`` has been completed."""
     for host in inventory.hosts_to_stop:
         if host.name not in down and host.kubectl and host.admin_kubeconfig:
-            return kubectl_on(host, host.admin_kubeconfig, inventory)
+            return kubectl_on(host, host.admin_kubeconfig, inventory, down)
     return WITHOUT_MASTER
 
 

@@ -20,16 +20,18 @@ ADMIN = Paths().kubeconfig
 MANAGER = "/etc/kubernetes/controller-manager.conf"
 
 
-def completed(*installations):
+def completed(*installations, distribution="kublr"):
     """Each master has a path of kubectl and a usable kubeconfig."""
     facts_by_host = {}
     for facts, (program, kubeconfig) in zip(builders.masters().values(), installations, strict=False):
         component = ControlPlaneComponent.CONTROLLER_MANAGER
         manager = replace(facts.pods[0], component=component, flags=(("kubeconfig", MANAGER),))
+        flags = (("advertise-address", f"10.9.0.{facts.host[-1]}"),)
+        api_server = replace(manager, component=ControlPlaneComponent.API_SERVER, flags=flags)
         machine = replace(facts.machine, kubectl=program)
         needs = replace(facts.needs, logins=((kubeconfig, ""),))
-        facts_by_host[facts.host] = replace(facts, machine=machine, needs=needs, pods=(manager,))
-    once = complete_inventory(builders.inventory(), facts_by_host, {})
+        facts_by_host[facts.host] = replace(facts, machine=machine, needs=needs, pods=(manager, api_server))
+    once = complete_inventory(replace(builders.inventory(), distribution=distribution), facts_by_host, {})
     return complete_inventory(once, facts_by_host, {})
 
 
@@ -46,6 +48,13 @@ def test_a_master_needs_kubectl_and_an_administrators_kubeconfig(unfit):
 def test_a_master_that_is_down_or_excluded_is_not_chosen():
     inventory = completed(*[("/usr/bin/kubectl", ADMIN)] * 3)
     assert choose_kubectl(inventory.leave_out(["master-1"]), down=["master-2"]).master == "master-3"
+
+
+def test_a_master_uses_its_own_api_server_while_the_endpoint_may_be_lost():
+    inventory = completed(*[("/usr/bin/kubectl", ADMIN)] * 3, distribution="kubeadm")
+    assert "--server" not in choose_kubectl(inventory).prefix
+    for kubectl in (choose_kubectl(inventory.leave_out(["master-1"])), choose_kubectl(inventory, down=["master-1"])):
+        assert kubectl.prefix == ("kubectl", "--kubeconfig", ADMIN, "--server", "https://10.9.0.2:6443")
 
 
 def test_another_laptop_uses_its_own_key():
