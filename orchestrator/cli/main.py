@@ -22,7 +22,7 @@ from orchestrator.errors import InterruptedRunError, OrchestratorError, UsageErr
 lazy from orchestrator import __version__
 lazy from orchestrator.adapters.debug_log import start_log
 lazy from orchestrator.app.runs.awaited import forget_awaited_runs
-lazy from orchestrator.app.session.last_command import record_beginning
+lazy from orchestrator.app.session.last_command import record_beginning, record_ending
 lazy from orchestrator.cli.exit import fail, log_crash
 lazy from orchestrator.cli.version import show_version
 
@@ -82,9 +82,10 @@ def main() -> None:
     if not sys.warnoptions:  # hide the libraries' deprecation warnings; `python -W default` shows them
         warnings.simplefilter("ignore")
     pause_garbage_collection()  # until the use case starts
+    is_recorded = False
     try:
         _start_log()
-        record_command(sys.argv[1:])
+        is_recorded = record_command(sys.argv[1:])
         command = typer.main.get_command(app)
         if option := find_repeated_option(command, sys.argv[1:]):
             raise UsageError(f"{option} is given twice, but takes only one value")  # noqa: TRY301
@@ -110,6 +111,8 @@ def main() -> None:
         _fail(UsageError(error.format_message(), suggest_external(*path.split(), "--help")))
     finally:
         resume_garbage_collection()
+        if is_recorded:
+            record_ending()
     flush_and_exit(code or 0)
 
 
@@ -117,19 +120,20 @@ def _fail(error: OrchestratorError) -> NoReturn:
     fail(error, None)
 
 
-def record_command(words: list[str]) -> None:
+def record_command(words: list[str]) -> bool:
     """Keep a later `resume` or `rollback` from taking an older run for this command's.
 
     Do this first, because the command may fail at any point, or be killed. An undo that fails must not keep the next
-    `rollback` from its run.
+    `rollback` from its run. Return whether the command's ending must be recorded too.
     """
     if any(map(_ONLY_SHOWS.fullmatch, words)):
-        return
+        return False
     command = _intended_command(words)
-    if command in (*_CHANGING_COMMANDS, *_UNDOS):
+    if command in (*_CHANGING_COMMANDS, *_UNDOS) or words[:2] == ["backup", "schedule"]:
         forget_awaited_runs()
     if command in _CHANGING_COMMANDS:
         record_beginning(command)
+    return command in _CHANGING_COMMANDS
 
 
 def _intended_command(words: list[str]) -> str | None:

@@ -21,13 +21,6 @@ from orchestrator.core.model.step_name import PhaseName, step_phase
 from orchestrator.core.runs.timeline import Event
 from orchestrator.errors import OrchestratorError, suggest_retry
 
-_CHANGING_COMMANDS = {
-    PlanKind.RESTORE: "restore",
-    PlanKind.PUT_BACK: "put-back",
-    PlanKind.JOIN: "join",
-    PlanKind.WORKERS: "restart-workers",
-}
-
 
 class RunJournal:
     """Implements ``ports.Journal``. Events that do not fit on the disk wait in memory, so the file never has a hole.
@@ -111,8 +104,8 @@ def start_journal(cluster: Cluster, plan: Plan, attempt: str, past: Sequence[Eve
             "free some space, or set XDG_STATE_HOME to a directory with free space",
             suggest_retry(),
         ) from error
-    if command := _CHANGING_COMMANDS.get(plan.kind):
-        record_run(command, plan.inventory.cluster, plan.run)
+    if plan.kind in (PlanKind.RESTORE, PlanKind.PUT_BACK, PlanKind.JOIN, PlanKind.WORKERS):
+        record_run(plan.inventory.cluster, plan.run)
     return journal
 
 

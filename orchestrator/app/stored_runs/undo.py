@@ -280,7 +280,7 @@ def _review_choice(cluster: Cluster, newest: PastRun, runs: Sequence[PastRun], *
     plan = newest.plan
     age = format_age(cluster.clock.time() - to_unix_time(plan.made_at_utc))
     chosen = f"run {plan.run}, a {plan.kind} from {age} ago"
-    doubt = describe_doubt(read_last_command(cluster.inventory.cluster), newest, runs)
+    doubt = describe_doubt(read_last_command(cluster.inventory.cluster), newest, runs, cluster.clock.time())
     if doubt is None:
         return None if is_confirmed else f"this undoes {chosen}"
     if not is_confirmed:

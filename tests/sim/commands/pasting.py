@@ -11,11 +11,13 @@ from dataclasses import dataclass, replace
 import yaml
 
 from harness.next_steps import all_commands, assert_next_steps, choices_of, context_of
+from orchestrator.app.session.last_command import record_ending
 from orchestrator.app.session.session import refuse_wrong_name
 from orchestrator.cli.choices import render
 from orchestrator.cli.exit import fail
 from orchestrator.cli.main import record_command
 from orchestrator.errors import OrchestratorError
+from tests.sim.clock import VirtualClock
 from tests.sim.commands.shop import key_of
 
 _CLI_MODULES = ("restore", "resume", "status", "undo")
@@ -46,6 +48,7 @@ class Operator:
         self.site = site
         self.pasted = []
         site.patch.chdir(site.directory)
+        site.patch.setattr("orchestrator.app.session.last_command.SystemClock", VirtualClock)
 
     async def paste(self, line):
         """Return the screen, or None after a kubectl command."""
@@ -56,8 +59,10 @@ class Operator:
             return self._kubectl(words)
         assert program != "kubectl", "the laptop's current context is another cluster"
         assert program == "orchestrator", line
-        record_command(words)
+        is_recorded = record_command(words)
         screen = await self._orchestrator(shlex.join(words))
+        if is_recorded:
+            record_ending()
         assert_next_steps(words, screen.code, screen.text)
         return screen
 

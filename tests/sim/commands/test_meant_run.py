@@ -1,6 +1,7 @@
 """In `COMMAND || rollback --confirm`, the rollback undoes that command's run, and never last month's."""
 
 import asyncio
+import os
 from unittest.mock import Mock
 
 import pytest
@@ -92,6 +93,14 @@ async def be_refused_elsewhere(site, operator):
     site._use_new_laptop()
 
 
+async def be_refused_before_a_colleague_restores(site, operator):
+    await be_refused(site, operator)
+    own_state = os.environ["XDG_STATE_HOME"]
+    site._use_new_laptop()
+    await operator.paste(DRILL)
+    site.patch.setenv("XDG_STATE_HOME", own_state)
+
+
 async def mistype_the_rollback(site, operator):
     assert (await operator.paste(f"{ROLLBACK} --confirm prod-2")).code != 0
 
@@ -110,7 +119,14 @@ async def resume_after_that_retry(site, operator):
 
 @pytest.mark.parametrize(
     "prepare",
-    [run_after_a_refusal, be_refused_elsewhere, mistype_the_rollback, retry_an_open_run, resume_after_that_retry],
+    [
+        run_after_a_refusal,
+        be_refused_elsewhere,
+        be_refused_before_a_colleague_restores,
+        mistype_the_rollback,
+        retry_an_open_run,
+        resume_after_that_retry,
+    ],
 )
 def test_restore_that_has_run_is_rolled_back(prepare):
     async def story(site):
