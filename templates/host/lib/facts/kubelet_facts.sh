@@ -14,8 +14,7 @@ kubelet_facts() {
     [ -n "$settings" ] || return 0
     kubelet_flags | {
         read_kubelet_flags
-        endpoint=$(kubelet_endpoint)
-        fact kubelet_endpoint print_if_set "$endpoint"
+        fact kubelet_endpoint kubelet_endpoint
         fact kubelet_name print_if_set "$node_name"
         pod_path_fact
         image_gc_facts

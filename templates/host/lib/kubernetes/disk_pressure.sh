@@ -22,7 +22,7 @@ is_below() { # THRESHOLD UNIT: reads the output of `df -P`, whose numbers count 
         is_below = $4 < least
     } END { exit !is_below }'
 }
-full_disks() { # Prints each directory whose disk is past a threshold. Call read_kubelet_flags first, and set `endpoint`.
+full_disks() { # Prints each directory whose disk is past a threshold. Call read_kubelet_flags first.
     eviction_thresholds | while read -r signal threshold; do
         case $signal in
         nodefs.*) directory=$root_dir ;;
@@ -38,7 +38,6 @@ has_disk_pressure() (
     settings=$(running_kubelet | tr '\n' ' ')
     kubelet_flags | {
         read_kubelet_flags
-        endpoint=$(kubelet_endpoint)
         [ -n "$(full_disks)" ]
     }
 )

@@ -53,8 +53,8 @@ kubelet_configuration() { # Prints the configuration file and its drop-ins, with
 kubelet_setting() { # KEY: prints its last value, in YAML or JSON.
     kubelet_configuration | grep -oE "(^|[ ,{])$1 *: *[^ ,}]+" | sed -n '$s/^[^:]*: *//p'
 }
-image_store() { # Prints the runtime's directory. Needs `endpoint`.
-    case $endpoint in
+image_store() { # Prints the runtime's directory.
+    case $(kubelet_endpoint) in
     *docker*) echo /var/lib/docker ;;
     *crio*) echo /var/lib/containers/storage ;;
     *) echo /var/lib/containerd ;;
