@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Coroutine
 from typing import Any
 
 from orchestrator.app.session.session import Session
+from orchestrator.core.model.plan import Plan
 from orchestrator.errors import HaltedError, OrchestratorError, RefusedError
 lazy from orchestrator.app.runs.execute import run_plan
 lazy from orchestrator.app.runs.leaders import StaleRunError
@@ -14,12 +15,18 @@ def aborting_if_stale[Request, Result](
     use_case: Callable[[Request, Session], Awaitable[Result]],
 ) -> Callable[[Request, Session], Coroutine[Any, Any, Result]]:
     async def run(request: Request, session: Session) -> Result:
+        session.preloads.append(_preload_abort)
         try:
             return await use_case(request, session)
         except StaleRunError as stale:
             raise await _abort(stale, session) from stale
 
     return run
+
+
+def _preload_abort(plan: Plan) -> None:
+    if plan.leaders:  # only a failover aborts a run
+        _ = plan_undo
 
 
 async def _abort(stale: StaleRunError, session: Session) -> OrchestratorError:

@@ -5,6 +5,7 @@ import json
 import logging
 import signal
 import sys
+import traceback
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -19,6 +20,7 @@ from orchestrator.adapters.screen.reporters import stderr_console, stdout_consol
 from orchestrator.app.session.optional import OptionalWorkExecutor
 from orchestrator.app.session.session import Session
 from orchestrator.cli.choices import foreign_options, render, render_remedy, typed_choices
+from orchestrator.cli.groups import MODULES, import_commands
 from orchestrator.cli.startup import resume_garbage_collection
 from orchestrator.core.report.error import ErrorDocument, error_json, with_error_keys
 from orchestrator.core.report.output import Export, Result, Suggesting
@@ -26,6 +28,7 @@ from orchestrator.core.text import ADVISED_OPTION, name_commands, printable
 from orchestrator.engine.stop import IMMEDIATE_EXIT, interruption_error, record_signal, was_run_interrupted
 from orchestrator.errors import MissingIdentityError, OrchestratorError, suggest_command, suggest_retry
 from orchestrator.frozen import Document
+lazy from orchestrator.adapters.screen import result_tables
 lazy from orchestrator.app.runs.outage import record_down_components
 lazy from orchestrator.cli.key_prompt import restart_with_key
 lazy from orchestrator.core.report.runs.result import CompletedRun
@@ -44,6 +47,7 @@ def run_command[Request, Outcome](
     typed = typed_choices()
     session.allows_logged_keys = typed.overrides("sudo-log")
     session.render = lambda step: render(step, typed, str(session.suggested_inventory or ""))
+    session.preloads.append(lambda _plan: _preload_ending())
 
     async def work() -> None:
         asyncio.get_running_loop().set_default_executor(OptionalWorkExecutor())
@@ -72,6 +76,14 @@ def run_command[Request, Outcome](
             message = IMMEDIATE_EXIT
             next_step = suggest_command("resume")
         fail(interruption_error(message, next_step), session.suggested_inventory)
+
+
+def _preload_ending() -> None:
+    """Load what prints a run's result or error. Either may suggest any command, and needs that command's options."""
+    _ = result_tables
+    traceback.format_exception(OSError())  # the log needs the lazy imports of this call
+    for module in MODULES:
+        import_commands(module)
 
 
 async def _complete_error(error: OrchestratorError, command: str, session: Session) -> None:

@@ -93,6 +93,11 @@ _MAX_SUMMARY_LENGTH = 200
 """The length limit for a command's summary. It is so high that Typer wraps a long summary instead of truncating it."""
 
 
+def import_commands(module: str) -> Any:
+    """Import a key of ``MODULES`` by its name, because the commands in turn look each other up to suggest a step."""
+    return import_module(f"orchestrator.cli.{module}").commands
+
+
 def _skip_conversion(parameters: Sequence[Any]) -> None:
     """Skip the conversion of values, for which Typer imports pydantic. That import doubles the time of a completion."""
     for parameter in parameters:
@@ -165,7 +170,7 @@ class LazyGroup(CommandGroup):
         for module, names in MODULES.items():
             if cmd_name in names and cmd_name not in self.commands:
                 parent = typer.Typer(add_completion=False, rich_markup_mode=None, suggest_commands=False)
-                parent.add_typer(import_module(f"orchestrator.cli.{module}").commands)
+                parent.add_typer(import_commands(module))
                 group: Any = typer.main.get_command(parent)
                 self.commands.update(group.commands)
         return super().get_command(ctx, cmd_name)

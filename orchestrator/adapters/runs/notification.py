@@ -6,6 +6,7 @@ import ssl
 import urllib.error
 import urllib.request
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any, override
 
 lazy from apprise import Apprise, AppriseAsset, NotifyFormat, NotifyType
@@ -26,6 +27,11 @@ def send_notification(address: str, report: Mapping[str, Any]) -> str:
         return _post(address, report) if scheme in ("http", "https") else _send_with_apprise(address, report)
     except ModuleNotFoundError as error:
         return f"{scheme} needs a library that is not installed: {error.name}"
+
+
+def preload_apprise() -> None:
+    with suppress(ImportError):  # the notification reports the missing extra
+        _ = Apprise
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):

@@ -8,9 +8,7 @@ from contextlib import AbstractAsyncContextManager
 from copy import replace
 from dataclasses import dataclass, field
 from functools import partial
-from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.fleet.local_processes import LocalProcesses
 from orchestrator.adapters.user_file import require_utf8_name
@@ -40,9 +38,8 @@ from orchestrator.errors import (
     suggest_retry,
 )
 from orchestrator.ports import Executor, NoWorkerError, Reporter, TaskLostError
-
-if TYPE_CHECKING:
-    from orchestrator.adapters.fleet.dask_workers import DaskWorkers
+lazy from orchestrator.adapters.fleet.dask_workers import DaskWorkers
+lazy from orchestrator.adapters.ssh.pool import ConnectionPool
 
 CONCURRENT_SSH_CLUSTERS = 16
 """How many clusters are queried over SSH at once. This may exceed the CPU count, because such tasks mostly wait."""
@@ -100,7 +97,7 @@ def _write_junit(path: Path, text: str) -> OrchestratorError | None:
 def preload(task: ClusterTask) -> None:
     """Load the SSH library if the task needs it, so that each forked process need not."""
     if task.action not in ("verify", "rehearse") or not task.policy.backups:
-        import_module("orchestrator.adapters.ssh.pool")
+        _ = ConnectionPool
 
 
 def build_tasks(
@@ -142,13 +139,12 @@ def dask_executor(address: str, reporter: Reporter) -> DaskWorkers:
     if not endpoint.rpartition(":")[2].isdecimal():
         raise UsageError(f"{address} has no port (expected for example tls://10.0.0.5:8786)")
     try:
-        from orchestrator.adapters.fleet.dask_workers import DaskWorkers
+        return DaskWorkers(address, "orchestrator.app.fleet.worker", reporter.note)
     except ModuleNotFoundError as error:
         raise UsageError(
             f"--scheduler needs a library that is not installed: {error.name}; without pipx: pip install distributed",
             suggest_external("pipx", "inject", "etcd-orchestrator", "distributed"),
         ) from error
-    return DaskWorkers(address, "orchestrator.app.fleet.worker", reporter.note)
 
 
 async def run_tasks(

@@ -2,11 +2,11 @@
 
 import asyncio
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from importlib import import_module
 from pathlib import Path
 
+from orchestrator.adapters.build import build_id
 from orchestrator.app.restore.checks import check_restore
 from orchestrator.app.restore.request import PlanRequest
 from orchestrator.app.restore.source import load_source
@@ -27,28 +27,35 @@ lazy from orchestrator.core.report.plan.overview import PlanPreview
 lazy from orchestrator.core.report.runs.result import CompletedRun
 lazy from orchestrator.core.runs.choices import restore_choices
 
-_PLANNER = ("orchestrator.app.restore.planning", "orchestrator.app.restore.advice", "orchestrator.app.session.confirm")
-_ENGINE = "orchestrator.app.runs.execute"
 _SENDING_S = 0.02
 """Long enough to send the hosts their first query. An import blocks the event loop."""
 
 
+def _load_planner() -> None:
+    _ = plan_checked, with_advice, confirm_plan  # naming a lazy import loads it
+    build_id()
+
+
+def _load_planner_and_engine() -> None:
+    _load_planner()
+    _ = run_plan
+
+
 async def make_plan(
-    request: PlanRequest, source: ReadableSnapshot, session: Session, modules: Sequence[str] = _PLANNER
+    request: PlanRequest, source: ReadableSnapshot, session: Session, load: Callable[[], None] = _load_planner
 ) -> PlannedRestore:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made.
 
-    The ``modules`` load while the hosts gather their facts, when the laptop would otherwise only wait.
+    ``load`` runs while the hosts gather their facts, when the laptop would otherwise only wait.
     """
     cluster = await session.cluster()
     prepared = await request.prepare(source, cluster)
     with prepared.assuming(cluster):
-        loading = [asyncio.get_running_loop().call_later(_SENDING_S, import_module, name) for name in modules]
+        loading = asyncio.get_running_loop().call_later(_SENDING_S, load)
         try:
             checked = await check_restore(prepared, cluster)
         finally:
-            for timer in loading:
-                timer.cancel()
+            loading.cancel()
         return await plan_checked(checked, session)
 
 
@@ -117,7 +124,7 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
     will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
-    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session, (*_PLANNER, _ENGINE))
+    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session, _load_planner_and_engine)
     rows = planned.preview.rows if planned.preview.lists_objects else None
     attempt = Attempt(
         request.options, planned.file, extension=planned.checked.prepared.extension, carried=planned.carried

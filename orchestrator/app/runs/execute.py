@@ -125,7 +125,7 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         await refuse_changed_leaders(cluster, plan)
         if plan.kind is PlanKind.RESTORE and plan.undoes:
             await refuse_resumed_predecessor(cluster, plan)
-    preload(plan)
+    preload(cluster, plan)
     await verify_presumed_lost(cluster, plan)
     extension = attempt.extension(cluster, plan, attempt.snapshot, attempt.options.identity)
     disks = RunDisks(cluster, plan, new_attempt_name(attempt.number))

@@ -5,32 +5,25 @@ with its result: a script would take a failed import for a failed restore, and r
 """
 
 import os
-from contextlib import suppress
-from importlib import import_module
 
 from orchestrator.adapters.build import build_id
+from orchestrator.adapters.runs.notification import preload_apprise
 from orchestrator.app.runs.notify import NOTIFY_ENV_VAR
+from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.model.plan import Plan
-
-_MODULES = (
-    "orchestrator.adapters.screen.result_tables",
-    "orchestrator.app.runs.applications",
-    "orchestrator.app.runs.outage",
-    "orchestrator.app.runs.remake",
-    "orchestrator.app.runs.reports",
-)
+lazy from orchestrator.adapters import certificates
+lazy from orchestrator.app.runs import applications, remake, reports
+lazy from orchestrator.app.session import encryption_keys
 
 
-def preload(plan: Plan) -> None:
-    for name in _MODULES:
-        import_module(name)
+def preload(cluster: Cluster, plan: Plan) -> None:
+    _: object = applications, remake, reports  # naming a lazy import loads it
     if plan.key_fingerprints:  # late writes are encrypted
-        import_module("orchestrator.app.session.encryption_keys")
-    if plan.leaders:  # a failover aborts the run
-        import_module("orchestrator.app.stored_runs.undo")
+        _ = encryption_keys
     if plan.authorities:  # a worker may respond only later
-        import_module("orchestrator.adapters.certificates")
-    build_id()
+        _ = certificates
     if os.environ.get(NOTIFY_ENV_VAR):
-        with suppress(ImportError):  # the notification reports the missing extra
-            import_module("apprise")
+        preload_apprise()
+    build_id()
+    for preload_caller in cluster.preloads:
+        preload_caller(plan)

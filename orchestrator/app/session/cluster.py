@@ -89,6 +89,7 @@ class Cluster:
     was_unlocked: bool = False
     inventory_path: str = ""
     render: Render = render_nothing
+    preloads: Sequence[Callable[[Plan], None]] = ()  # those of the session
     archived_keys: tuple[bytes, ...] = field(default=(), repr=False)
     allows_logged_keys: bool = False
     master_keys: EncryptionKeys | None = field(default=None, repr=False)

@@ -1,6 +1,6 @@
 """What one command holds while it runs: its progress display, its connections and its temporary files."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -23,6 +23,7 @@ lazy from orchestrator.app.session.cluster import open_cluster
 if TYPE_CHECKING:
     from orchestrator.app.session.cluster import Cluster
     from orchestrator.core.inventory.inventory import Inventory
+    from orchestrator.core.model.plan import Plan
 
 
 @dataclass
@@ -42,6 +43,7 @@ class Session:
         needs_hosts: False for a command that connects only if its snapshot, WAL or keys are on a host.
         only_checks: True for `check`, which needs the hosts but never restores the snapshot.
         allows_logged_keys: Whether the operator has typed `--override sudo-log`.
+        preloads: Each loads what a higher layer needs at the end of a run: see `app.runs.preload`.
         cleanup: Ends with the session.
         connected: The cluster, once ``cluster`` has connected to it.
     """
@@ -65,6 +67,7 @@ class Session:
     cleanup: AsyncExitStack = field(default_factory=AsyncExitStack)
     connected: Cluster | None = None
     render: Render = render_nothing
+    preloads: list[Callable[[Plan], None]] = field(default_factory=list)
 
     @classmethod
     def for_files(cls, inventory_path: Path | None, *, quiet: bool, host_timeout: str = "") -> Session:
@@ -115,6 +118,7 @@ class Session:
                 )
             )
             self.connected.allows_logged_keys = self.allows_logged_keys
+            self.connected.preloads = self.preloads
         if needs:  # the command may have started without the workers
             await self.connected.connect({host.name for host in self.inventory.workers}.intersection(needs))
         await self.connected.wait_for_silent(needs)

@@ -33,9 +33,32 @@ finally:
 _LOAD_REST_OF_RESTORE = """
 import sys
 from orchestrator.app.restore import commands
-for name in (*commands._PLANNER, commands._ENGINE):
-    __import__(name)
+commands._load_planner_and_engine()
 print(*sys.modules)
+"""
+_FAIL_WITHOUT_PACKAGE = """
+import signal
+from types import SimpleNamespace
+from orchestrator.app.restore import commands
+from orchestrator.app.runs import execute, extension
+from orchestrator.cli import choices, exit, groups, restore
+from orchestrator.cli.main import main
+from orchestrator.errors import InterruptedRunError, suggest_command
+from tests.integration.demo.without_package import remove_package
+
+async def interrupted(request, session):
+    execute.preload(session, SimpleNamespace(key_fingerprints={}, leaders=(), authorities=()))
+    remove_package()
+    for module in (execute, extension):
+        for name in list(vars(module)):
+            getattr(module, name)  # resolves a lazy import
+    exit.CompletedRun, exit.record_down_components, restore.print_result
+    for names in groups.MODULES.values():
+        choices.options_of(names[0])
+    raise InterruptedRunError("interrupted", suggest_command("resume"), signal_number=signal.SIGINT)
+
+commands.restore = interrupted
+main()
 """
 _INVENTORY = """
 format: 1
@@ -130,18 +153,10 @@ def test_listing_changes_loads_neither_the_preflight_checks_nor_the_merge(tmp_pa
     assert not ours(modules, "core.checks.preflight", "core.objects.three_way")
 
 
-def test_a_run_loads_what_its_end_needs_before_it_changes_anything() -> None:
-    program = """
-import sys
-from types import SimpleNamespace
-from orchestrator.app.runs import execute, extension
-from orchestrator.cli import exit, restore
-execute.preload(SimpleNamespace(key_fingerprints={}, leaders=(), authorities=()))
-before = set(sys.modules)
-for module in (execute, extension):
-    for name in list(vars(module)):
-        getattr(module, name)  # resolves a lazy import
-exit.CompletedRun, exit.record_down_components, restore.print_result
-print(*set(sys.modules) - before)
-"""
-    assert not subprocess.check_output([sys.executable, "-c", program], text=True).split()
+@pytest.mark.parametrize("output", [(), ("--json",)])
+def test_a_run_loads_what_its_result_and_its_error_need_before_it_changes_anything(output: tuple[str, ...]) -> None:
+    argv = [sys.executable, "-c", _FAIL_WITHOUT_PACKAGE, "restore", "-i", "cluster.yml", "--snapshot", SNAPSHOT]
+    result = subprocess.run([*argv, *output], capture_output=True, text=True, cwd=Path(__file__).parents[3])
+    assert "not preloaded" not in result.stderr
+    assert "next: orchestrator resume -i cluster.yml" in result.stderr
+    assert result.returncode == 130

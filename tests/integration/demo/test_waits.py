@@ -56,10 +56,16 @@ def test_cluster_that_recovers_at_the_prompt_is_not_replaced(directory):
         assert "snapshot.db" not in visitor.run(on_masters("find /var/lib/orchestrator"))
 
         program = f"{sys.executable} {Path(__file__).with_name('without_package.py')}"
-        result = visitor.run(f"{RESTORE.replace('orchestrator', program)} --override quorum-healthy")
+        without_package = f"{RESTORE.replace('orchestrator', program)} --override quorum-healthy"
+        result = visitor.run(without_package)
         print(output, result)
         assert "not preloaded" not in result
         assert "restored" in result
+
+        interrupted = visitor.interrupt(without_package, "stop")
+        assert visitor.type("echo $?").split()[-1] == "130", interrupted
+        assert "not preloaded" not in interrupted
+        assert "orchestrator resume -i prod-1.yml" in interrupted
         visitor.leave()
 
 

@@ -91,13 +91,13 @@ class Visitor:
         os.write(self.window, b"\x03")
         return _screen(self._read_bytes(_PROMPT).rpartition(b"error")[2])
 
-    def interrupt(self, command: str, phase: str) -> None:
-        """Start a run, and press Ctrl-C in one of its phases."""
+    def interrupt(self, command: str, phase: str) -> str:
+        """Start a run, and press Ctrl-C in one of its phases. Return the raw output from there on."""
         self.start(command)
         os.write(self.window, f"{self.cluster}\n".encode())
         self._read_bytes(rf"phase \d+/\d+.{{0,20}} {phase}")
         os.write(self.window, b"\x03")
-        self._read_bytes(_PROMPT)  # The rest of a live screen cannot be rendered.
+        return self._read_bytes(_PROMPT).decode(errors="replace")  # The rest of a live screen cannot be rendered.
 
     def leave(self) -> str:
         os.write(self.window, b"exit\n")

@@ -22,10 +22,14 @@ def refuse(event, arguments):
         raise FileNotFoundError(arguments[0])
 
 
-async def finish_and_remove_package(recheck):
-    await finish(recheck)
+def remove_package():
     sys.addaudithook(refuse)
     resource.setrlimit(resource.RLIMIT_NOFILE, (3, 3))
+
+
+async def finish_and_remove_package(recheck):
+    await finish(recheck)
+    remove_package()
 
 
 if __name__ == "__main__":
