@@ -2,7 +2,7 @@
 
 import asyncio
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -31,27 +31,24 @@ _SENDING_S = 0.02
 """Long enough to send the hosts their first query. An import blocks the event loop."""
 
 
-def _load_planner() -> None:
-    _ = plan_checked, with_advice, confirm_plan  # naming a lazy import loads it
+def _load_planner(will_run: bool) -> None:
+    _: object = plan_checked, with_advice, confirm_plan  # naming a lazy import loads it
     build_id()
-
-
-def _load_planner_and_engine() -> None:
-    _load_planner()
-    _ = run_plan
+    if will_run:
+        _ = run_plan
 
 
 async def make_plan(
-    request: PlanRequest, source: ReadableSnapshot, session: Session, load: Callable[[], None] = _load_planner
+    request: PlanRequest, source: ReadableSnapshot, session: Session, *, will_run: bool = False
 ) -> PlannedRestore:
     """Check the cluster and build the plan of a restore. Raises OrchestratorError if no plan can be made.
 
-    ``load`` runs while the hosts gather their facts, when the laptop would otherwise only wait.
+    The planner and the engine load while the hosts gather their facts, when the laptop would otherwise only wait.
     """
     cluster = await session.cluster()
     prepared = await request.prepare(source, cluster)
     with prepared.assuming(cluster):
-        loading = asyncio.get_running_loop().call_later(_SENDING_S, load)
+        loading = asyncio.get_running_loop().call_later(_SENDING_S, _load_planner, will_run)
         try:
             checked = await check_restore(prepared, cluster)
         finally:
@@ -124,7 +121,7 @@ async def restore(request: RestoreRequest, session: Session) -> CompletedRun | P
     source = await load_source(request.plan.snapshot, session)
     cluster = await session.cluster()
     will_prompt = sys.stdin.isatty() and not (session.confirm or request.dry_run)
-    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session, _load_planner_and_engine)
+    planned = await make_plan(replace(request.plan, will_prompt=will_prompt), source, session, will_run=True)
     rows = planned.preview.rows if planned.preview.lists_objects else None
     attempt = Attempt(
         request.options, planned.file, extension=planned.checked.prepared.extension, carried=planned.carried

@@ -9,13 +9,13 @@ from urllib.parse import quote
 
 from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
 from orchestrator.app.runs.disks import RunDisks
+from orchestrator.app.runs.later_writes import push_run_file
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
-from orchestrator.app.runs.seen_gaps import mark_gaps_seen, were_gaps_seen
 from orchestrator.app.runs.waiting import find_blind_nodes, find_released
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
-from orchestrator.app.session.optional import log_failure
+from orchestrator.app.session.optional import log_failure, optional
 from orchestrator.core.health.databases import is_primary_ready, with_databases, workloads_of
 from orchestrator.core.health.disks import disk_doubts, with_pods
 from orchestrator.core.health.lists import ListError
@@ -43,12 +43,15 @@ from orchestrator.core.health.workloads import (
     unlisted_workloads,
     unstarted_namespaces,
 )
+from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.applications import later_write_lines
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import MAX_LISTED, format_duration
-from orchestrator.core.timeouts import RELIST_S
+from orchestrator.core.timeouts import QUERY_S, RELIST_S
 from orchestrator.core.verification.api_check import ApiCheckResult
+from orchestrator.engine.observe import read_bytes
+from orchestrator.ports import HostReadError
 
 LIMIT_S = 300.0
 """kubelet's maximum CrashLoopBackOff delay. Many containers crash during a control plane outage."""
@@ -56,6 +59,7 @@ GRACE_PERIOD_S = 30.0
 """How long a blocked pod is waited for once nothing else is starting, and how long a failed list is retried."""
 _POLL_S = 3.0
 _LABEL = "applications"
+_GAPS_SEEN = "gaps-seen"  # a file on the masters, because any laptop may `resume`
 _POD_WARNINGS = "type=Warning,involvedObject.kind=Pod"
 
 
@@ -64,11 +68,11 @@ async def check_applications(cluster: Cluster, run: CompletedRun, disks: RunDisk
 
     Return None if no API server can be queried, and there is neither a workload nor a later write to report.
     """
-    if disks.lacking_keys and await were_gaps_seen(cluster, run.plan):
+    if disks.lacking_keys and await _were_gaps_seen(cluster, run.plan):
         disks.lacking_keys.clear()
     health = await _await_applications(cluster, run, disks)
     if disks.lacking_keys and run.error is None:  # another error would take the place of their tasks
-        await mark_gaps_seen(cluster, run.plan, disks.attempt)
+        await _mark_gaps_seen(cluster, run.plan, disks.attempt)
     return health
 
 
@@ -278,3 +282,23 @@ class _Wait:
                 self.containers.pop(node_by_host[name], None)
             else:
                 self.containers[node_by_host[name]] = ids
+
+
+async def _were_gaps_seen(cluster: Cluster, plan: Plan) -> bool:
+    """Let a run exit with 21 only once for what a missing key left unedited: nothing shows whether it was checked."""
+    for host in _masters(cluster, plan):
+        path = f"{plan.inventory.host(host).paths.state}/{plan.run}/{_GAPS_SEEN}"
+        with suppress(HostReadError):
+            if await read_bytes(cluster.remotes[host], path):
+                return True
+    return False
+
+
+async def _mark_gaps_seen(cluster: Cluster, plan: Plan, attempt: str) -> None:
+    """Ignore a failure, after which the next `resume` exits with 21 again."""
+    pushes = (push_run_file(cluster, plan, attempt, host, _GAPS_SEEN, b"yes\n") for host in _masters(cluster, plan))
+    await optional(asyncio.gather(*pushes), QUERY_S)
+
+
+def _masters(cluster: Cluster, plan: Plan) -> list[str]:
+    return [host for host in plan.masters if host in cluster.remotes and host not in cluster.late]

@@ -7,15 +7,18 @@ the laptop. It also sends heartbeats to the masters, so that other laptops do no
 import asyncio
 import contextlib
 import logging
+import os
 import sys
 from collections.abc import Callable, Sequence
 from copy import replace
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from orchestrator.adapters.build import build_id
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.push_source import BytesSource
 from orchestrator.adapters.runs.journal import read_journal
+from orchestrator.adapters.runs.notification import preload_apprise
 from orchestrator.app.runs.awaited import remember_ending
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.evidence import collect_evidence
@@ -24,10 +27,9 @@ from orchestrator.app.runs.history import lookup_run
 from orchestrator.app.runs.hooks import find_local_hook, local_hook_runner
 from orchestrator.app.runs.leaders import halt_on_changed_leaders, refuse_changed_leaders
 from orchestrator.app.runs.next_backup import look_for_missing_schedule, suggest_backup
-from orchestrator.app.runs.notify import notify
+from orchestrator.app.runs.notify import NOTIFY_ENV_VAR, notify
 from orchestrator.app.runs.options import RunOptions
 from orchestrator.app.runs.outage import down_before_run
-from orchestrator.app.runs.preload import preload
 from orchestrator.app.runs.push_sources import PushSources
 from orchestrator.app.runs.recheck import RunRecheck, StalePlanError, end_stale_run
 from orchestrator.app.runs.run_journal import RunJournal, start_journal
@@ -76,10 +78,11 @@ from orchestrator.errors import (
     UnverifiedError,
     suggest_command,
 )
-
-# These load once a run begins: see `app.runs.preload`.
+lazy from orchestrator.adapters import certificates
+lazy from orchestrator.app.runs import remake
 lazy from orchestrator.app.runs.applications import check_applications
 lazy from orchestrator.app.runs.reports import can_operator_open_files, write_command_files, write_report
+lazy from orchestrator.app.session import encryption_keys
 lazy from orchestrator.core.report.runs.stored_report import make_report
 
 
@@ -156,6 +159,23 @@ async def run_plan(cluster: Cluster, plan: Plan, attempt: Attempt | None = None)
         return completed
     command_files = write_command_files(path.parent, completed.long_commands()) if can_operator_open_files() else {}
     return replace(completed, report=str(path), command_files=command_files)
+
+
+def preload(cluster: Cluster, plan: Plan) -> None:
+    """Load what the run needs at its end. An upgrade may replace the package, or file descriptors may run out.
+
+    A script would take a failed import for a failed restore, and roll it back.
+    """
+    _: object = check_applications, write_report, remake  # naming a lazy import loads it
+    if plan.key_fingerprints:  # late writes are encrypted
+        _ = encryption_keys
+    if plan.authorities:  # a worker may respond only later
+        _ = certificates
+    if os.environ.get(NOTIFY_ENV_VAR):
+        preload_apprise()
+    build_id()
+    for preload_caller in cluster.preloads:
+        preload_caller(plan)
 
 
 def _refuse_unreadable(plan: Plan) -> None:

@@ -43,7 +43,7 @@ class Session:
         needs_hosts: False for a command that connects only if its snapshot, WAL or keys are on a host.
         only_checks: True for `check`, which needs the hosts but never restores the snapshot.
         allows_logged_keys: Whether the operator has typed `--override sudo-log`.
-        preloads: Each loads what a higher layer needs at the end of a run: see `app.runs.preload`.
+        preloads: Each loads what a higher layer needs at the end of a run, before the run changes anything.
         cleanup: Ends with the session.
         connected: The cluster, once ``cluster`` has connected to it.
     """

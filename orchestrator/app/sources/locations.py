@@ -3,7 +3,6 @@
 import contextlib
 from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from orchestrator.adapters.stores.directory import BackupDirectory, LocalDirectory, LocalSnapshot
 from orchestrator.adapters.stores.master import MasterDirectory, MasterSnapshot
@@ -18,11 +17,9 @@ from orchestrator.core.backups.locations import (
 )
 from orchestrator.errors import OrchestratorError, UsageError, suggest_command, suggest_external
 from orchestrator.ports import BackupStore, ReadableDirectory, Remote, StoredSnapshot
+lazy from orchestrator.adapters.stores.objects import ObjectStoreFiles
 lazy from orchestrator.adapters.stores.sftp import SftpFiles, open_sftp
 lazy from orchestrator.app.session.cluster import Cluster
-
-if TYPE_CHECKING:
-    from orchestrator.adapters.stores.objects import ObjectStoreFiles
 
 
 @contextlib.asynccontextmanager
@@ -108,11 +105,10 @@ def master_connection(location: HostLocation, cluster: Cluster | None) -> Remote
 
 def _open_object_storage(location: ObjectStoreLocation) -> ObjectStoreFiles:
     try:
-        from orchestrator.adapters.stores.objects import ObjectStoreFiles
+        return ObjectStoreFiles(location)
     except ModuleNotFoundError as error:
         raise UsageError(
             f"{location.scheme}:// needs a library that is not installed: {error.name}; "
             "without pipx: pip install obstore",
             suggest_external("pipx", "inject", "etcd-orchestrator", "obstore"),
         ) from error
-    return ObjectStoreFiles(location)

@@ -7,6 +7,7 @@ It remains the way back if anything here fails.
 
 import asyncio
 import math
+import secrets
 from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from copy import replace
@@ -22,7 +23,6 @@ from orchestrator.app.runs.remake import remake_snapshot
 from orchestrator.app.runs.takeover import Predecessor
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_host_pods
-from orchestrator.app.session.link_speed import seconds_per_byte
 from orchestrator.app.session.live_keys import list_live_directory
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.optional import Unavailable, optional
@@ -60,6 +60,7 @@ from orchestrator.core.leaders.wording import with_unedited_leaders
 from orchestrator.core.model.applications import Applications, RestoredObjects, holds_back_jobs, needs_copy
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides
+from orchestrator.core.model.outcome import Command
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.model.step_name import PhaseName
 from orchestrator.core.plans.undo.edited import as_rollback, copy_obstacle, may_have_served
@@ -76,6 +77,9 @@ from orchestrator.kubernetes.attachments import CsiDisk
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.ports import HostReadError
 lazy from orchestrator.app.salvage.set_aside import SetAsideData, find_set_aside
+
+_SAMPLE_BYTES = 256 << 10
+_SAMPLE_LIMIT_S = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,7 +239,7 @@ async def _try_copy(
         return ChosenRollback(plain)
     link_s_per_byte = math.inf
     if need.for_jobs or need.for_revision:
-        link_s_per_byte = await seconds_per_byte(cluster, plain.masters[0])
+        link_s_per_byte = await _seconds_per_byte(cluster, plain.masters[0])
     uploads = count_laptop_uploads(restore.relay, plain.masters)
     budget = CopyBudget.of(link_s_per_byte, uploads, is_up=is_up, protects=request.protects)
     if not (need.for_data or budget.is_measured):
@@ -427,3 +431,16 @@ def _unprotected(plain: Plan, found: Applications, obstacle: str | None) -> Chos
         applications = with_unedited_leaders(applications, found.leaders)
     applications = with_doubted_databases(applications, found.ready)
     return ChosenRollback(replace(plain, applications=applications))
+
+
+async def _seconds_per_byte(cluster: Cluster, host: str) -> float:
+    """Return the time to send a byte and to get one back, apart from the latency. It is infinite if that is unknown."""
+    times_s = []
+    for size_bytes in (1, 1, _SAMPLE_BYTES):  # The first call may have to open a session.
+        script = f"head -c {size_bytes} /dev/urandom # {secrets.token_urlsafe(size_bytes)}\n"
+        command = Command(("link",), script, timeout_s=_SAMPLE_LIMIT_S, as_root=False, file_bytes=2 * _SAMPLE_BYTES)
+        began_s = cluster.clock.steady_time()
+        if (await cluster.connections.query(host, command)).exit_code != 0:
+            return math.inf
+        times_s.append(cluster.clock.steady_time() - began_s)
+    return (times_s[-1] - min(times_s)) / _SAMPLE_BYTES

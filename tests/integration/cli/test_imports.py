@@ -33,7 +33,7 @@ finally:
 _LOAD_REST_OF_RESTORE = """
 import sys
 from orchestrator.app.restore import commands
-commands._load_planner_and_engine()
+commands._load_planner(will_run=True)
 print(*sys.modules)
 """
 _FAIL_WITHOUT_PACKAGE = """
@@ -50,7 +50,7 @@ async def interrupted(request, session):
     execute.preload(session, SimpleNamespace(key_fingerprints={}, leaders=(), authorities=()))
     remove_package()
     for module in (execute, extension):
-        for name in list(vars(module)):
+        for name in vars(module).keys() - {"certificates", "encryption_keys"}:  # this plan needs neither
             getattr(module, name)  # resolves a lazy import
     exit.CompletedRun, exit.record_down_components, restore.print_result
     for names in groups.MODULES.values():
