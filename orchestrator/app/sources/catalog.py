@@ -51,7 +51,7 @@ from orchestrator.core.backups.locations import (
     parent_of,
     parse_location,
 )
-from orchestrator.core.backups.sample import group_by_cluster, next_to_read, take_sample
+from orchestrator.core.backups.sample import first_to_read, group_by_cluster, next_to_read
 from orchestrator.core.backups.schedule_status import MasterSchedule, read_schedule
 from orchestrator.core.backups.schedules import backup_directory, schedule_file_paths
 from orchestrator.core.backups.wal_archive import WalArchive, parse_archive
@@ -166,7 +166,7 @@ async def _sample_backups(
     async with open_external_storage(location) as store:
         files = await list_cluster_files(store, name)
         groups = group_by_cluster(file for file in files if is_backup_of(file, name))
-        wanted = [*take_sample(names) for names in groups.values()]
+        wanted = [*first_to_read(names, files) for names in groups.values()]
         while wanted:
             backups = await describe_backups(store, wanted, files, are_first=not read)
             read.update(zip(wanted, backups, strict=True))

@@ -1,14 +1,19 @@
 """Choose among thousands of backups in a distant store, without reading the metadata of each.
 
-The newest backups are read, and others at even distances. Those show whether two clusters share the name, and roughly
-where the backup for an earlier moment is. More are read until nothing unread could be a better choice.
+The newest backups are read, one of each size, and others from all times. Those show whether two clusters share the
+name, and roughly where the backup for an earlier moment is. More are read until nothing unread could be a better one.
 """
 
+import math
+import random
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import batched
 
-from orchestrator.core.backups.catalog import StoredBackup, cluster_of_backup
+from orchestrator.core.backups.catalog import StoredBackup, cluster_of_backup, metadata_path_for
+from orchestrator.core.backups.foreign import ListedFile
 
 _NEWEST = _SPREAD = 24
+_SIZES_PER_DOUBLING = 4
 
 
 def group_by_cluster(files: Iterable[str]) -> dict[str, list[str]]:
@@ -19,11 +24,22 @@ def group_by_cluster(files: Iterable[str]) -> dict[str, list[str]]:
     return groups
 
 
-def take_sample(files: Sequence[str]) -> Sequence[str]:
-    """Return the newest of these files, the oldest, and some between them."""
+def first_to_read(files: Sequence[str], listing: Mapping[str, ListedFile]) -> Sequence[str]:
+    """Return a sample, and the newest backup of each size, because another cluster's rarely has the same sizes."""
+    newest_by_size = {}
+    for file in files:
+        metadata = listing.get(metadata_path_for(file))
+        rough_size = round(_SIZES_PER_DOUBLING * math.log2(listing[file].size_bytes + 1))
+        newest_by_size[rough_size, metadata.size_bytes if metadata else 0] = file
+    return sorted({*files[:1], *_take_sample(files), *newest_by_size.values()})
+
+
+def _take_sample(files: Sequence[str]) -> Sequence[str]:
+    """Return the newest files, and some others. At even distances, they could all be from one of two schedules."""
     older = files[:-_NEWEST]
     distance = len(older) // _SPREAD + 1
-    return [*older[::distance], *files[-_NEWEST:]]
+    generator = random.Random(len(files))  # noqa: S311 - the same files must lead to the same choice
+    return [*map(generator.choice, batched(older, distance, strict=False)), *files[-_NEWEST:]]
 
 
 def next_to_read(files: Sequence[str], read: Mapping[str, StoredBackup], chosen: StoredBackup | None) -> Sequence[str]:
@@ -40,4 +56,4 @@ def next_to_read(files: Sequence[str], read: Mapping[str, StoredBackup], chosen:
             unread.append(file)
         elif read[file].good and read[file].has_quorum:
             break
-    return take_sample(unread)
+    return _take_sample(unread)

@@ -127,6 +127,18 @@ async def test_sample_shows_that_the_cluster_was_replaced(s3):
         await chosen()
 
 
+@pytest.mark.parametrize(
+    ("hours", "namesake"),
+    [(range(1, 150, 2), {}), ([101], {"host": "control-plane-1"})],
+    ids=["took turns until last week", "wrote once"],
+)
+async def test_sample_shows_a_namesake(s3, hours, namesake):
+    for hour in range(200):
+        add_backup(s3, hour, **({"kube_system_uid": "its", **namesake} if hour in hours else {}))
+    with pytest.raises(UsageError, match="two clusters named prod-1"):
+        await chosen()
+
+
 @pytest.mark.parametrize("seed", range(4))
 async def test_sample_leads_to_the_same_choice_as_all_backups(s3, seed):
     choice = random.Random(seed)
