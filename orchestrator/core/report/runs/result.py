@@ -318,7 +318,8 @@ def _kubeconfig_lines(plan: Plan, kubectl: KubectlCommand) -> Lines:
     if kubectl.asks_password or master.sudo is Sudo.PASSWORD:
         return (("kubeconfig", f"if you have none, copy {path} from {master.name}"),)
     reading = line_on_host(master.name, shell_line(("cat", path)), inventory)
-    saving = f"(umask 077 && set -C && {reading} >{inventory.cluster}.kubeconfig)"
+    # After a failed login, an empty file would stand in the way of the next attempt.
+    saving = f'(umask 077 && set -C && text=$({reading}) && printf "%s\\n" "$text" >{inventory.cluster}.kubeconfig)'
     return (("kubeconfig", "if you have none, this saves one:"), ("", ShellLine(saving)))
 
 

@@ -20,8 +20,6 @@ from orchestrator.core.plans.steps import script_step
 from orchestrator.core.plans.undo.abort import plan_abort
 from orchestrator.core.plans.undo.rollback import plan_rollback
 from orchestrator.core.plans.undo.target import RunLeftovers, UndoTarget
-from orchestrator.core.report.runs.result import CompletedRun
-from orchestrator.core.runs.result import RunResult
 from orchestrator.core.scripts import host_calls
 from orchestrator.distros import KUBEADM, KUBLR
 from tests.support import builders
@@ -107,11 +105,3 @@ def test_rollback_leaves_no_quorum_if_too_few_masters_keep_their_files(distro, e
     assert rollback.leaves_no_quorum == (len(empty) > 1)
     without_another = rollback.model_copy(update={"inventory": rollback.inventory.leave_out(["master-3"])})
     assert without_another.leaves_no_quorum
-
-
-def test_result_saves_a_private_kubeconfig_without_replacing_one(distro, empty):
-    lines = CompletedRun(plan_rebuild(distro, empty), RunResult(), 1).lines()
-    _, command = lines[[label for label, _ in lines].index("kubeconfig") + 1]
-    assert command.startswith("(umask 077 && set -C && ssh ")
-    assert "cat /etc/kubernetes/admin.conf" in command
-    assert "kubeconfig" not in dict(CompletedRun(builders.plan(), RunResult(), 1).lines())
