@@ -169,6 +169,8 @@ async def download(
         except PreconditionError as error:
             raise DownloadError("the object was replaced during the download") from error
         except GenericError as error:
+            if total_bytes is None and "status code: 416" in str(error):  # an empty object has no first bytes
+                return
             if total_bytes is None:  # the store has never responded, although obstore has retried
                 raise
             cause = describe_store_error(error)

@@ -35,6 +35,6 @@ async def offer_copy(
 
 def _offer_by_names(copy: WalCopy) -> CopyOffer:
     running = [source for source in copy.sources if source.history_began_s <= copy.taken_s]
-    until_s = max((source.newest_piece_s for source in running), default=0)
+    until_s = max((source.newest_piece_s for source in running if source.newest_piece_s > copy.taken_s), default=0)
     caveat = Caveat.LATER_HISTORY if has_later_history(copy.sources, (), (), max(until_s, copy.taken_s)) else None
     return CopyOffer(copy.directory, "end", until_s, was_read=False, caveat=caveat)

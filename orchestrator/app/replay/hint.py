@@ -18,7 +18,7 @@ from orchestrator.core.text import pluralize
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.etcd.wire import encode_varint
-lazy from orchestrator.app.replay.snapshot import find_end
+lazy from orchestrator.app.replay.snapshot import try_replay
 lazy from orchestrator.app.replay.wal import WalAccess
 
 _MAX_FETCH_S = 4
@@ -60,10 +60,9 @@ async def describe_at_end(
     sources = [source for source in wals if source.owner or source.kind is WalPlace.ARCHIVE]
     deadline_s = asyncio.get_running_loop().time() + _MAX_FETCH_S
     try:
-        end = await find_end(base, WalAccess(sources, cluster.reporter, cluster, deadline_s=deadline_s))
+        trial = await try_replay(base, WalAccess(sources, cluster.reporter, cluster, deadline_s=deadline_s))
     except TimeoutError, OrchestratorError:
         return UNCERTAIN_HINT
-    if end is None:
+    if trial.at != "end":
         return ""
-    revision, source = end
-    return describe_saving(pluralize(revision - facts.revision, "revision"), source)
+    return describe_saving(pluralize(trial.revision - facts.revision, "revision"), trial.used[-1])

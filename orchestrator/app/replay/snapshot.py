@@ -66,19 +66,6 @@ async def replay_snapshot(
         return written
 
 
-async def find_end(source: ReadableSnapshot, wal: WalAccess) -> tuple[int, WalSource] | None:
-    """Return the revision that `--at end` reaches, and in which WAL; None if it adds nothing or is refused."""
-    # A run may be copying the snapshot meanwhile, and needs both the event loop and the screen.
-    base, prefix = await asyncio.to_thread(_open_base, source, QuietReporter(), allow_unhashed=True)
-    with private_spool() as spool:
-        async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
-            try:
-                revision = locate(replayed.replay, AtEnd(), prefix, replayed.stop_reason).revision
-            except RefusedError:
-                return None
-            return (revision, replayed.sequence.used[-1]) if revision > base.facts.revision else None
-
-
 @dataclass(frozen=True, slots=True)
 class TrialReplay:
     """How far a replay gets.
@@ -90,6 +77,7 @@ class TrialReplay:
     """
 
     at: str | None
+    revision: int
     time_s: float
     stop_reason: str
     used: Sequence[WalSource]
@@ -98,6 +86,7 @@ class TrialReplay:
 
 
 async def try_replay(source: ReadableSnapshot, wal: WalAccess) -> TrialReplay:
+    # A run may be copying the snapshot meanwhile, and needs both the event loop and the screen.
     base, _ = await asyncio.to_thread(_open_base, source, QuietReporter(), allow_unhashed=True)
     with private_spool() as spool:
         async with _replay_wal(source, base, wal, spool, StopRule(AtEnd()), records_requests=False) as replayed:
@@ -105,13 +94,12 @@ async def try_replay(source: ReadableSnapshot, wal: WalAccess) -> TrialReplay:
             reason = "" if _has_nothing_newer(source, wal, sequence) else replayed.stop_reason
             revision = replay.last_exact_revision
             if revision <= base.facts.revision:
-                return TrialReplay(None, 0, reason, sequence.used, sequence.unrelated, ())
+                return TrialReplay(None, revision, 0, reason, sequence.used, sequence.unrelated, ())
             pods = replay.versions(may_be_mirror_pod)
             images = mirrored_images(pod.value for pod in pods if pod.mod_revision > base.facts.revision)
             at = str(revision) if reason else "end"
-            return TrialReplay(
-                at, replay.clock.time_at(revision) or 0, reason, sequence.used, sequence.unrelated, images
-            )
+            time_s = replay.clock.time_at(revision) or 0
+            return TrialReplay(at, revision, time_s, reason, sequence.used, sequence.unrelated, images)
 
 
 def _has_nothing_newer(source: ReadableSnapshot, wal: WalAccess, sequence: WalSequence) -> bool:
@@ -253,11 +241,8 @@ async def _replay_wal(
             reasons.append(sequence.stop_reason)
             sources = [copy for copy in sources if copy not in sequence.used and copy not in sequence.problems]
             if not (sources and replay.is_contradicted and replay.confirmed_revision == base.facts.revision):
-                hint = (
-                    ""
-                    if sequence.used or wal.found
-                    else "`--wal DIR` can read a copy of the WAL or of the backup directory"
-                )
+                has_wal = sequence.used or wal.found
+                hint = "" if has_wal else "`--wal DIR` can read a copy of the WAL or of the backup directory"
                 stop_reason = "; ".join(dict.fromkeys(filter(None, (*reasons, wal.unread_note, hint))))
                 yield ReplayedWal(replay, sequence, recorder, stop_reason if sequence.stop_reason else "")
                 return

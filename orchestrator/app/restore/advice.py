@@ -167,8 +167,8 @@ async def _advise_on_copy(checked: CheckedRestore, versions: Versions, cluster: 
         offer = await offer_copy(checked.source, versions, hosts, wal, timeouts.ADVICE_S / 2)
     if offer is None or offer.at is None:
         return Advice()
-    if offer.caveat:
-        what = f"{describe_offer(offer)}, but {offer.caveat}"
+    if offer.advised_at != "end":  # a hint makes `--at end` the next step, which a gap would refuse
+        what = f"{describe_offer(offer)}, but {offer.caveat}" if offer.caveat else describe_offer(offer)
         return Advice((warn(Check.DIAGNOSIS, "", what, f"to replay them all the same, add --at {offer.at}"),))
     return Advice(wal_hint=f"with `--at end`, {describe_offer(offer)}; an earlier time stops before a mistake")
 

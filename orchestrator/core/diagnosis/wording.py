@@ -397,7 +397,7 @@ def _restore_with_copy(name: str, offer: CopyOffer) -> str:
         return f"Restore {name} alone, because {offer.caveat}. {adds}: `or:` replays them."
     return (
         f"Restore {name}. {adds}; `or:` leaves them out. If a mistake caused the loss, the replay repeats it: "
-        "to stop earlier, replace `end` by a time, or by before:KIND/NAME."
+        f"to stop earlier, replace `{offer.at}` by a time, or by before:KIND/NAME."
     )
 
 

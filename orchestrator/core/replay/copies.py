@@ -82,7 +82,7 @@ def describe_offer(offer: CopyOffer) -> str:
         return "the copy's WAL has nothing newer than this backup"
     writes = f"the writes until {format_utc(offer.until_s)}" if offer.until_s else "later writes"
     if not offer.was_read:
-        return f"the copy's WAL was not read, but may add {writes}"
+        return f"the copy's WAL was not read, but may add {writes}, and with them any upgrade"
     if offer.fault:
         return f"the copy's WAL adds {writes}, and then has a gap"
     return f"the copy's WAL adds {writes}"

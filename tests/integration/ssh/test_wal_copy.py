@@ -29,7 +29,7 @@ from orchestrator.app.replay.copy_offer import offer_copy
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.core.replay.copies import Caveat
+from orchestrator.core.replay.copies import Caveat, describe_offer
 from orchestrator.core.replay.pieces import SegmentContent
 from orchestrator.core.replay.reading import WalSequence
 from orchestrator.core.replay.replay import Replay
@@ -97,6 +97,20 @@ async def test_store_gives_only_what_is_replayed():
             assert replay.wal_directories == (named,)
 
 
+async def test_empty_piece_in_a_store_is_a_gap_and_no_lost_connection():
+    server = deleted_shop()
+    (empty,) = piece(server, began_s=100, at_s=300, member=2)
+    with serving_this_process() as s3:
+        s3.objects = {f"prod/{name}": content for name, content in (copy_of(server) | {empty: b""}).items()}
+        assert (await replayed("s3://b/prod", "7")).revision == 7
+
+
+async def test_wal_is_found_beside_a_backup_in_the_current_directory(monkeypatch):
+    monkeypatch.chdir(write(copy_of(deleted_shop())))
+    async with Session.for_files(None, quiet=True) as session:
+        assert (await load_snapshot(SnapshotRequest.parse(BACKUP, None, "end"), session)).replay.revision == 16
+
+
 async def test_wal_is_found_over_sftp(sshd):
     Path(".ssh").mkdir()
     Path(".ssh/config").write_text(f"IdentityFile {sshd.key}\nUserKnownHostsFile {sshd.known_hosts}\n")
@@ -150,6 +164,17 @@ async def test_replay_of_an_upgrade_is_not_advised(version, caveat):
     pod = sample_object("pods/kube-system/api", b"config.mirror\n registry.k8s.io/kube-apiserver:v" + version)
     server.write("pods/kube-system/api", pod)
     assert (await offered(copy_of(server))).caveat is caveat
+
+
+@pytest.mark.parametrize(("at_s", "writes"), [(200, "the writes until 2030-01-31T14:03:20Z"), (-60, "later writes")])
+async def test_unread_copy_promises_nothing(monkeypatch, at_s, writes):
+    async def time_out(*_):
+        raise TimeoutError
+
+    monkeypatch.setattr("orchestrator.app.replay.copy_offer.try_replay", time_out)
+    offer = await offered({BACKUP: copy_of(deleted_shop())[BACKUP]} | piece(deleted_shop(), at_s=at_s))
+    assert offer.advised_at == "end"
+    assert describe_offer(offer) == f"the copy's WAL was not read, but may add {writes}, and with them any upgrade"
 
 
 @pytest.mark.parametrize("is_found", [True, False])
