@@ -1,5 +1,6 @@
-"""`off_site_day SEED DIRECTORY`, in the demo's namespaces. etcd and the scripts are real, the rest are stand-ins.
+"""`off_site_day SEED DIRECTORY short|detours`, in the demo's namespaces.
 
+etcd and the scripts are real, the rest are stand-ins.
 The masters upload into a directory, whose files the test puts into a stand-in for S3.
 """
 
@@ -26,7 +27,7 @@ from tools.demo.hosts import NamespaceSite, host_path
 COPY = "s3://bucket/prod/"
 NUMBERED = "/registry/configmaps/numbered/"
 ROUNDS = 6
-FAULTY_COPIES = 5
+FAULTY_COPIES = {"short": 2, "detours": 8}
 LOST = ("etc/kubernetes", "var/lib/etcd", "var/lib/orchestrator", "var/backups", "root/store")
 
 
@@ -166,7 +167,16 @@ def assert_unbroken(keys, needed):
     assert len(keys) >= needed
 
 
-async def live_through(seed, directory, s3):
+def take_detours(day, checked):
+    """Run every other command that `check` leads to."""
+    assert "numbered" in day.run(printed("to list those writes", checked)).stdout
+    assert "--at end" in printed("next", day.run(f"{printed('or', checked)} --dry-run"))
+    ask_for_the_image(day, printed("next", checked))
+    earlier = printed("next", checked).replace("--at end", f"--at {format_utc(day.written_s[2])}")
+    assert "rolled forward" in day.run(f"{earlier} --dry-run").stdout
+
+
+async def live_through(seed, directory, extent, s3):
     day = Day(directory, s3)
     await day.boot()
     await day.write_and_upload()
@@ -182,22 +192,19 @@ async def live_through(seed, directory, s3):
     checked = day.run(printed("next", written))
     assert "--at end" in printed("next", checked)
     assert "--at" not in printed("or", checked)
-    assert "numbered" in day.run(printed("to list those writes", checked)).stdout
-    assert "--at end" in printed("next", day.run(f"{printed('or', checked)} --dry-run"))
-    ask_for_the_image(day, printed("next", checked))
-    earlier = printed("next", checked).replace("--at end", f"--at {format_utc(day.written_s[2])}")
-    assert "rolled forward" in day.run(f"{earlier} --dry-run").stdout
+    if extent == "detours":
+        take_detours(day, checked)
     restored = day.run(f"{printed('next', checked)} --confirm prod")
     assert "confirming the replay with a temporary etcd" in restored.stderr
     for host in day.masters:
         assert_unbroken(day.cluster.member(host).pairs(NUMBERED), ROUNDS)
 
     generator = random.Random(seed)
-    for _ in range(FAULTY_COPIES):
+    for _ in range(FAULTY_COPIES[extent]):
         replay_faulty_copy(day, generator)
 
 
 if __name__ == "__main__":
     subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     with serving_this_process() as server:
-        asyncio.run(live_through(int(sys.argv[1]), Path(sys.argv[2]), server))
+        asyncio.run(live_through(int(sys.argv[1]), Path(sys.argv[2]), sys.argv[3], server))
