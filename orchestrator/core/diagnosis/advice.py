@@ -82,6 +82,8 @@ class Diagnosis:
         named = self.state.named
         if named is None or named.precedes_upgrade:
             return False
+        if self.state.serving and not self.state.loss:  # the copy leads to the very state that is to be replaced
+            return False
         restores = filter(None, (final.restore, *final.offers))
         return any(restore.source.address == named.address and restore.at is None for restore in restores)
 

@@ -334,6 +334,13 @@ def test_no_member_is_blamed_without_a_majority():
     assert [finding.checked for finding in hash_findings(1, 1, ResponseError("no response"))] == [False]
 
 
+def test_copy_is_not_replayed_to_the_state_that_a_restore_replaces():
+    diverged = decision(masters(quorum=True), *hash_findings(1, 2, 3), snapshot="a.db")
+    assert diverged.verdict.restore.at is None
+    assert not diverged.named_lacks_later_writes
+    assert decision(masters(), symptoms=logged("zeroed-database"), snapshot="a.db").named_lacks_later_writes
+
+
 def test_large_databases_are_compared_only_on_request():
     facts = {name: altered(host_facts, database_bytes=452 << 20) for name, host_facts in masters(quorum=True).items()}
     skipped = skipped_comparison_finding(facts, is_requested=False)
