@@ -198,10 +198,10 @@ class RunEvidence:
         return longest_s
 
 
-def _timetables(cron_job: Outline, ran_s: int = 0) -> Sequence[Timetable]:
+def _timetables(cron_job: Outline, ran_s: int | None = None) -> Sequence[Timetable]:
     """Return how the controller may read the schedule. The time of a real run shows its time zone."""
-    ran_s = ran_s or cron_job.status.lastScheduleTime.seconds
-    return possible_timetables(cron_job.spec.schedule, cron_job.spec.timeZone, ran_s)
+    real_s = ran_s or cron_job.status.lastScheduleTime.seconds
+    return possible_timetables(cron_job.spec.schedule, cron_job.spec.timeZone, real_s)
 
 
 def _earliest_start_s(cron_job: Outline, now_s: float) -> int:
@@ -266,11 +266,12 @@ class _ScheduledCronJob:
         ran_s = self.evidence.traces.last_run_s.get(self.name, 0)
         if self.live_object:
             ran_s = max(ran_s, self.live_object.status.lastScheduleTime.seconds)
-        if due := self._last_due_run(max(ran_s, known_s), ran_s):
+        due = self._last_due_run(max(ran_s, known_s), ran_s)
+        if ran_s <= known_s or (due and due.at_s):
             return due
-        if ran_s > known_s:
-            return _Run(ran_s, ran_s, is_certain=True)
-        return None
+        seen = _Run(ran_s, due.until_s if due else ran_s, is_certain=True)
+        # A run that is due only in a less likely time zone must not hide what has become of a real one.
+        return due if due and self._fate(seen) == (None, RunOutcome.SUCCEEDED) else seen
 
     def _unseen_until_s(self) -> int | None:
         """Return until when runs may have started that the live CronJob does not record."""
@@ -340,24 +341,24 @@ class _ScheduledCronJob:
         return Harm(EffectReason.RUN_REPEATS, self.subject, what, (write,), wait_s=wait_s)
 
     def _fate(self, run: _Run) -> tuple[Withdrawal | None, RunOutcome]:
-        if not run.is_certain:
+        if run.at_s is None or not run.is_certain:
             return self.withdrawal, RunOutcome.UNKNOWN
-        names = run_names(self.name, run.until_s)
+        names = run_names(self.name, run.at_s)
         present = [name for name in names if not self.forecast_input.is_deleted("Job", name)]
-        if not present and self._is_newer_than_objects(names, run):
+        if not present and self._is_newer_than_objects(names, run.at_s):
             is_running = self.forecast_input.evidence.shows_present
             return self.withdrawal, RunOutcome.INTERRUPTED if is_running else RunOutcome.STARTED
         job = (present or names)[0]
         withdrawal = self.withdrawal or self.evidence.job_withdrawal(self.name, job)
-        return withdrawal, self.evidence.outcome(self.name, job, run.until_s)
+        return withdrawal, self.evidence.outcome(self.name, job, run.at_s)
 
-    def _is_newer_than_objects(self, names: Sequence[str], run: _Run) -> bool:
+    def _is_newer_than_objects(self, names: Sequence[str], run_s: int) -> bool:
         """Return whether a run's Job is missing only because it was created after the Jobs were read."""
         if self.live_object is None:
             return False
         namespace = self.name.partition("/")[0]
         is_active = any(f"{namespace}/{job.name}" in names for job in self.live_object.status.active)
-        return is_active or last_run_s(self.live_object) < run.until_s
+        return is_active or last_run_s(self.live_object) < run_s
 
     def _is_recorded(self, run: _Run) -> bool:
         """Return whether the live objects have what a run has written."""
@@ -374,7 +375,7 @@ class _ScheduledCronJob:
         return False
 
     def _timetables(self, run: _Run | None) -> Sequence[Timetable]:
-        return _timetables(self.cron_job, run.until_s if run and run.is_certain else 0)
+        return _timetables(self.cron_job, run.at_s if run and run.is_certain else None)
 
     def _catch_up_s(self, timetable: Timetable) -> int | None:
         now_s = self.forecast_input.now_s

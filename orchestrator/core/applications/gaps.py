@@ -21,7 +21,7 @@ def describe_gaps(forecast_input: ForecastInput, harms: Sequence[Harm]) -> Itera
     if subjects:
         yield f"objects that are encrypted at rest, for lack of a key: {join_names(list(dict.fromkeys(subjects)))}"
     if jobs := [harm.subject for harm in harms if harm.reason is EffectReason.SUSPENSION_OVERRULED]:
-        yield f"Jobs of Kueue or a JobSet, which no suspension holds back: {join_names(jobs)}"
+        yield f"Jobs of Kueue or a JobSet, which no suspension holds back: {join_names(list(dict.fromkeys(jobs)))}"
     if live is None:
         return
     for kind in (VOLUME, "Node"):  # the forecast has dropped those without an outline

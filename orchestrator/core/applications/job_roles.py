@@ -27,6 +27,8 @@ _SELF_CHANGING = frozenset(
 )
 """These differ from every snapshot, whatever a Job does. The last two follow their workloads."""
 _NARROW = frozenset(("secrets", "serviceaccounts", "serviceaccounts/token", "events", "leases"))
+_NARROW_GROUPS = frozenset(("", "*", "events.k8s.io", "coordination.k8s.io"))
+"""In any other API group, `secrets` and `serviceaccounts` are custom resources, such as those of a cloud."""
 _REVIEWS = ("tokenreviews", "accessreviews", "rulesreviews", "subjectreviews")
 """The endings of the resources that are created only to ask a question. Nothing is stored."""
 
@@ -140,8 +142,9 @@ def _is_narrow(snapshot: OutlineStore, name: str) -> bool:
     role = snapshot.get(_role_kind(name), name)
     if role is None:  # a missing role allows nothing, but an unreadable one may allow anything
         return name not in snapshot.names(_role_kind(name))
-    written = [*rule.resources for rule in role.rules if _writing_verbs(rule)]
-    return all(resource in _NARROW or resource.endswith(_REVIEWS) for resource in written)
+    written = [*product(rule.apiGroups, rule.resources) for rule in role.rules if _writing_verbs(rule)]
+    stored = [(group, resource) for group, resource in written if not resource.endswith(_REVIEWS)]
+    return all(group in _NARROW_GROUPS and resource in _NARROW for group, resource in stored)
 
 
 def _write_rules(snapshot: OutlineStore, name: str) -> Iterator[WriteRule]:

@@ -102,6 +102,14 @@ def _is_active(job: Outline) -> bool:
     return not (has_finished(job) or job.spec.suspend or is_terminating(job))
 
 
+def _is_gone(forecast_input: ForecastInput, name: str) -> bool:
+    """Count a deletion in the foreground too. It lasts until the pods have ended, or for ever if their Node is down."""
+    live_object = forecast_input.live_object("Job", name)
+    if live_object and is_terminating(live_object) and not has_finished(live_object):
+        return True
+    return forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
+
+
 def cron_job_of(name: str, job: Outline) -> str | None:
     for owner in job.metadata.ownerReferences:
         if qualified_kind(owner.kind, owner.apiVersion) == "CronJob":
@@ -124,7 +132,7 @@ class _UnfinishedJob:
         self.pods = {pod: forecast_input.snapshot.get("Pod", pod) for pod in sorted(self.group.stored)}
         self.groups = groups
         self.gone = set(self.group.gone)
-        self.is_gone = forecast_input.is_deleted("Job", name) or forecast_input.is_replaced("Job", name)
+        self.is_gone = _is_gone(forecast_input, name)
         self.live_object = None if self.is_gone else forecast_input.live_object("Job", name)
         self.controller = suspending_controller(forecast_input.snapshot, name)
         self.withdrawal = self._withdrawal()
@@ -270,7 +278,7 @@ class _UnfinishedJob:
 
     def _was_suspended(self) -> bool:
         """Return whether someone has suspended the Job. A rollback takes back a suspension from its restore."""
-        if self.controller:
+        if self.controller and self.job.spec.suspend:  # it still waits in its queue
             return False
         return bool(self.live_object and self.live_object.spec.suspend) and self._has_had_time_to_run()
 
@@ -303,9 +311,7 @@ class _UnfinishedJob:
             if self.group.newer:
                 return False
             return has_lost_pod or self._has_unrecorded_end(self.live_object) or self._has_unseen_pod()
-        if has_lost_pod:
-            return True
-        return not (self.group.kept or waiting)
+        return has_lost_pod or not (self.group.kept or waiting)
 
     def _is_waiting(self, name: str) -> bool:
         """Return whether a pod of the snapshot has still not started, as with a wrong image or a missing Secret."""

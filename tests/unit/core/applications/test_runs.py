@@ -290,6 +290,24 @@ def test_a_new_cron_job_is_not_said_to_have_run_at_a_time_of_another_zone():
         assert "2030-" not in text
 
 
+@pytest.mark.parametrize(
+    ("role", "state", "words"),
+    [("none", "failed", "which has failed"), ("narrow", None, "deleted its Job"), ("none", "succeeded", "may have")],
+)
+def test_a_run_that_is_due_only_in_another_zone_hides_no_real_one(role, state, words):
+    office_hours = "0 9-17 * * *"
+    ran_s = latest_slot(office_hours, "UTC", 0, STOPPED_S)
+    snapshot = [cron_job("shop/night", office_hours, ran_s - 3600), *rbac("shop", role)]
+    live = [cron_job("shop/night", office_hours, ran_s), *rbac("shop", role)]
+    if state:
+        live.append(stored("Job", f"shop/night-{ran_s // 60}", {}, STATUSES[state]))
+
+    forecast, copy = protect(forecast_input(snapshot, live, [], STOPPED_S, live_note="no quorum"))
+
+    assert words in text_of(protection_lines(plan_of(forecast)))
+    assert copy.get("CronJob", "shop/night").status.lastScheduleTime.seconds == STOPPED_S
+
+
 def test_an_old_name_of_a_time_zone_needs_no_system_database():
     zoneinfo.reset_tzpath(())
     try:
@@ -335,12 +353,35 @@ def test_a_job_that_its_controller_would_resume_is_not_said_to_be_held(metadata,
     assert "Job shop/train" in text_of(check_lines(plan_of(forecast)))
 
 
+@pytest.mark.parametrize("metadata", [QUEUED, {"owner": "JobSet.jobset.x-k8s.io train"}])
 @pytest.mark.parametrize("was_queued", [True, False])
-def test_a_job_that_waits_in_its_queue_needs_nothing(was_queued):
-    snapshot = [stored("Job", "shop/train", {"suspend": was_queued}, **QUEUED)]
+def test_such_a_job_is_named_if_it_was_stopped_but_not_if_it_still_waits(metadata, was_queued):
+    snapshot = [stored("Job", "shop/train", {"suspend": was_queued}, **metadata)]
 
-    forecast, _ = protect(forecast_input(snapshot, [stored("Job", "shop/train", {"suspend": True}, **QUEUED)], []))
+    forecast, _ = protect(forecast_input(snapshot, [stored("Job", "shop/train", {"suspend": True}, **metadata)], []))
 
     assert not forecast.writes
-    assert not forecast.gaps
-    assert not forecast.applications.effects
+    assert ["Job shop/train" in gap for gap in forecast.gaps] == ([] if was_queued else [True])
+    assert bool(forecast.applications.effects) != was_queued
+
+
+@pytest.mark.parametrize("owner", ["", "CronJob night"])
+def test_a_job_whose_deletion_has_not_ended_is_not_repeated(owner):
+    def objects(**metadata):
+        job = stored("Job", "shop/night-1", {}, STATUSES["running"], owner=owner, **metadata)
+        return [cron_job("shop/night", "0 22 * * *", int(NOW_S)), job]
+
+    forecast, _ = protect(forecast_input(objects(), objects(deletionTimestamp=format_utc(NOW_S)), [], None))
+
+    assert not forecast.applications.restored.jobs
+    assert "Someone has deleted its Job" in str(release_lines(plan_of(forecast), IN_RUNBOOK))
+
+
+@pytest.mark.parametrize(("group", "is_repeated"), [("", True), ("secretsmanager.services.k8s.aws", False)])
+def test_a_custom_resource_named_like_secrets_makes_a_role_broad(group, is_repeated):
+    role, binding = rbac("shop", "one Secret")
+    role[2]["rules"].append({"apiGroups": [group], "resources": ["secrets"], "verbs": ["create"]})
+
+    forecast, _ = protect(forecast_input([ran_before("shop/night", "0 22 * * *"), role, binding]))
+
+    assert bool(forecast.writes) != is_repeated
