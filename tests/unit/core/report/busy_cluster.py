@@ -21,6 +21,7 @@ TEAM_WORKLOADS = 30
 _DISK = {"volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]}
 _VOLUME = Volume(name="pv-1", driver="ebs.csi.aws.com", handle="vol-0a", storage_class="gp3", claim="shop/data")
 _COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
+_FAILED = {"conditions": [{"type": "Failed", "status": "True"}]}
 _LAST_RUN_MINUTE = 31559160
 _LATER_WRITES = PlannedLoss(reason=LossReason.COUNTED_WRITES, what="2,809 revisions", after_revision=builders.REVISION)
 _HINT = "`--at end` would save 2,809 revisions, until 2026-11-22T03:09:58Z"
@@ -29,7 +30,8 @@ _HINT = "`--at end` would save 2,809 revisions, until 2026-11-22T03:09:58Z"
 class Teams:
     """The objects in the snapshot, the live objects, and the pods that run."""
 
-    def __init__(self, workloads):
+    def __init__(self, workloads, has_failures):
+        self.has_failures = has_failures
         self.snapshot, self.live, self.pods = [], [], []
         for team in range(workloads // TEAM_WORKLOADS):
             self._add_team(f"team{team}")
@@ -42,7 +44,7 @@ class Teams:
         # Many older images on current volumes are not ordinary: up to ten get a line each.
         self._add_deployment(f"{team}-wiki", "app:2" if team == "team0" else "app:1", **_DISK)
         for number in range(10):  # the same holds for failed runs
-            self._add_cron_job(f"{team}-report{number}")
+            self._add_cron_job(f"{team}-report{number}", _FAILED if self.has_failures and number == 0 else _COMPLETE)
         self.live += [workload("Deployment", f"{team}-preview"), volume(f"{team}-pv", team), pvc(team)]
 
     def _add_deployment(self, name, image, **spec):
@@ -56,11 +58,11 @@ class Teams:
         self.live += objects(revision, image)
         self.pods.append(running(f"{name}-{revision}-bbbbb", image=image))
 
-    def _add_cron_job(self, name):
+    def _add_cron_job(self, name, status):
         spec = {"schedule": "0 2 * * *"}
         self.snapshot.append(stored("CronJob", f"shop/{name}", spec, {"lastScheduleTime": "2030-01-01T02:00:00Z"}))
         self.live.append(stored("CronJob", f"shop/{name}", spec, {"lastScheduleTime": "2030-01-02T02:00:00Z"}))
-        self.live.append(stored("Job", f"shop/{name}-{_LAST_RUN_MINUTE}", {}, _COMPLETE, owner=f"CronJob {name}"))
+        self.live.append(stored("Job", f"shop/{name}-{_LAST_RUN_MINUTE}", {}, status, owner=f"CronJob {name}"))
 
 
 def _cost(workloads):
@@ -75,8 +77,8 @@ def _cost(workloads):
 
 
 @cache
-def ordinary_plan(workloads, *, has_quorum):
-    teams = Teams(workloads)
+def ordinary_plan(workloads, *, has_quorum, has_failures=False):
+    teams = Teams(workloads, has_failures)
     note = None if has_quorum else "master-1 has no quorum, and may lack them"
     given = forecast_input(teams.snapshot, teams.live, teams.pods, live_note=note)
     forecast = forecast_applications(protected(given))

@@ -67,6 +67,19 @@ def test_an_ordinary_plan_and_its_result_fit_one_screen(workloads, has_quorum, p
     assert len(result) <= 16
 
 
+@pytest.mark.parametrize(("teams", "named"), [(1, 1), (20, 10)])
+def test_only_the_named_failed_runs_make_the_screens_longer(teams, named, printed):
+    plan = ordinary_plan(30 * teams, has_quorum=True, has_failures=True)
+
+    shown = printed(print_plan, preview(plan), width=WIDTH)
+    result = printed(print_result, completed(plan, 30 * teams), width=WIDTH)
+
+    for text, ordinary_lines in ((shown, 24 - PROMPT_LINES), (result, 16)):
+        assert text.count("create job") == named
+        assert "CronJob shop/team0-report0" in text
+        assert len(text.splitlines()) <= ordinary_lines + 3 * named + (teams > named)
+
+
 def test_verbose_lists_what_is_folded(printed):
     plan = ordinary_plan(30, has_quorum=True)
 
