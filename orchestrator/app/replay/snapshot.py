@@ -169,6 +169,7 @@ async def write_replayed(
         source.address,
         metadata=_inherit_metadata(source, base, parsed.facts),
         replay=replay_facts,
+        has_wal_majority=sequence.has_majority,
         point=str(replay_facts.revision),
         facts=parsed.facts,
     )

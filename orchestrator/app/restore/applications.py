@@ -91,8 +91,7 @@ def _input_without_live_objects(
     lost_nodes = {host.node for host in lost_hosts} | replaced_masters
     restores_volumes = policies.volumes is not Volumes.NONE
     inherited = checked.predecessor.parking if checked.predecessor else Parking()
-    own_masters = _own_masters(checked)
-    stopped_s = stopped_at_latest(own_masters, master_count, now_s)
+    stopped_s = stopped_at_latest(_own_masters(checked), master_count, now_s)
     evidence = LiveEvidence(
         may_be_restored=is_after_restore(checked, costing), rolled_back=checked.prepared.rolled_back
     )
@@ -115,7 +114,7 @@ def _input_without_live_objects(
         restores_volumes=restores_volumes,
         stops_for_volumes=policies.pods.stop_for_volumes and restores_volumes,
         stopped_s=stopped_s,
-        lacks_majority=stopped_s is not None and 2 * len(own_masters) <= master_count,
+        lacks_majority=stopped_s is not None and not checked.source.has_wal_majority,
         changed_resources=_changed_resources(scan, costing),
         has_old_job_controllers=has_old_job_controllers(checked.settings),
         inherited=inherited,

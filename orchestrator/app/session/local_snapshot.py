@@ -26,6 +26,7 @@ class ReadableSnapshot:
         origin: The snapshot's location on a master, if it came from one.
         metadata: The content of the backup's `.json` file, or empty if there is none.
         replay: How the file was made from the snapshot at ``address`` and the WAL, if it was.
+        has_wal_majority: Whether a majority of the members' WALs shows where that WAL ends.
         point: The value of `--at` that selects the same moment again, if the file is of a chosen moment.
         spool: The spool that has the file, if it is a copy.
         facts: What was read back from a replayed file.
@@ -38,6 +39,7 @@ class ReadableSnapshot:
     origin: HostLocation | None = None
     metadata: bytes = b""
     replay: ReplayFacts | None = None
+    has_wal_majority: bool = False
     point: str = ""
     spool: Spool | None = None
     facts: SnapshotFacts | None = None

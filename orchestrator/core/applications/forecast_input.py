@@ -36,7 +36,7 @@ class ForecastInput:
         placement: What ``snapshot`` already has from the live objects: see `placement`.
         stops_for_volumes: Whether the run stops every pod that has a volume.
         stopped_s: When the controllers stopped working at the latest, or None if they may still work.
-        lacks_majority: Whether etcd is down, and too many masters are lost for the others to show its last write.
+        lacks_majority: Whether etcd is down, and no replay of a majority's WALs shows its last write.
         changed_resources: The resources and foreign key prefixes that may differ from the snapshot's.
         has_old_job_controllers: Whether a Kubernetes before 1.22 serves the restored data.
         inherited: The parking of the open run that this restore takes over.

@@ -153,6 +153,12 @@ class WalSequence:
         binding = [source for source in self._sources if not (source.is_found and finished.host)]
         return self._describe_problems(filter(self._is_ahead, binding))
 
+    @property
+    def has_majority(self) -> bool:
+        """Whether the WALs of a majority show that no member has committed a later write than the last copy has."""
+        finished = self._finished_source
+        return finished is not None and would_win_election(finished, self._sources, self._consumer.is_quorum)
+
     def _describe_problems(self, sources: Iterable[WalSource]) -> str:
         return "; ".join(f"{source}: {self._describe_problem(source)}" for source in sources)
 

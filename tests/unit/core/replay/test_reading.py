@@ -182,6 +182,16 @@ def test_unmarked_last_write_counts_only_with_a_quorum(others, end):
     assert sequence.end_note.startswith("1 last write left out") is (end == 15)
 
 
+@pytest.mark.parametrize(
+    ("other", "has_majority"),
+    [(None, False), ({"member": 1}, False), ({"member": 2, "cluster": 0xC2}, False), ({"member": 2}, True)],
+)
+def test_only_a_majority_of_the_wals_shows_the_last_write(other, has_majority):
+    others = {"other": wal_files(span(1, 12), **other)} if other else {}
+    index, sequence, _ = read({"m1": wal_files(span(1, 15))} | others)
+    assert (index, sequence.end_note, sequence.has_majority) == (15, "", has_majority)
+
+
 VOTER, LEARNER = b'{"peerURLs":["http://m"]}', b'{"peerURLs":["http://m"],"isLearner":true}'
 
 
