@@ -23,6 +23,7 @@ from tests.unit.core.applications.objects import stored, volume
 NOTE = "a value that no plan and no host may have"
 _MOMENT = re.compile(r"2026-11-22T03:[0-9:]+Z|\b[0-9a-f]{32,36}\b")
 """Reading the keys takes time. The UIDs of new pods and attachments depend on the time too."""
+_DURATIONS = {"waited_s": True, "later_protections": {"__all__": {"run": {"wait_s"}}}}
 
 
 def rescue_volume(shop):
@@ -131,7 +132,7 @@ def describe(site, completed):
         "applications": plan.applications.model_dump(mode="json"),
         "gaps": plan.protection.gaps,
         "volumes": [volume.name for volume in plan.volumes],
-        "health": completed.health.model_dump(mode="json", exclude={"waited_s"}),
+        "health": completed.health.model_dump(mode="json", exclude=_DURATIONS),
         "error": completed.error and completed.error.message,
     }
     return json.loads(_MOMENT.sub("", json.dumps(result)))
