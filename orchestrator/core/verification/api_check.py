@@ -362,7 +362,7 @@ def _idle_leaders(
         if revisions and max(revisions) <= since:
             problem = f"{name} has not renewed its lease since etcd started"
         elif any(name in server.stalled for server in checked):
-            problem = f"{name} has taken its lease, but does not renew it, as if it exits at every start"
+            problem = f"{name} has taken its lease, but was not seen to keep it, as if it exits at every start"
         else:
             continue
         remedy = f"run `check`, which reads the log of {name} on the masters"

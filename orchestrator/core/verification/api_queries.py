@@ -262,6 +262,7 @@ def _read_lease(body: str, read_s: float) -> LeaseReading | None:
             revision=0 if is_released else int(lease["metadata"]["resourceVersion"]),
             duration_s=spec.get("leaseDurationSeconds", _USUAL_LEASE_S),
             renewed_s=to_unix_time(spec["renewTime"]) if spec.get("renewTime") else None,
+            acquired_s=to_unix_time(spec["acquireTime"]) if spec.get("acquireTime") else 0,
             read_s=read_s,
         )
     except (ValueError, TypeError, AttributeError) as error:

@@ -1,6 +1,7 @@
 """Tell a controller that works from one that takes its Lease and exits, at every start.
 
 Both write the Lease. But each process has its own identity, so only a working one renews it between two readings.
+Starting all controllers can take several renewals, so after a change of holder the new one must last a whole duration.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,6 +18,7 @@ class LeaseReading(Frozen):
 
     Attributes:
         renewed_s: By the holder's clock; null if the Lease does not say.
+        acquired_s: Likewise, but 0 if the Lease does not say.
         read_s: By the laptop's monotonic clock.
     """
 
@@ -24,7 +26,12 @@ class LeaseReading(Frozen):
     revision: int
     duration_s: int
     renewed_s: float | None = None
+    acquired_s: float = 0
     read_s: float = 0
+
+    @property
+    def has_lasted(self) -> bool:
+        return self.renewed_s is None or self.renewed_s - self.acquired_s >= self.duration_s
 
     def continues(self, earlier: LeaseReading) -> bool:
         """Return whether one holder has gone on renewing. One that has exited soon after ``earlier`` lags behind."""
@@ -42,6 +49,7 @@ class RenewalWatch:
     def __init__(self) -> None:
         self.unconfirmed: set[str] = set()
         self._last: dict[str, LeaseReading] = {}
+        self._replaced: set[str] = set()
 
     def add(self, servers: Iterable[Mapping[str, LeaseReading]]) -> None:
         newest: dict[str, LeaseReading] = {}
@@ -51,14 +59,16 @@ class RenewalWatch:
                     newest[name] = reading
         for name, reading in newest.items():
             earlier = self._last.get(name)
-            if earlier and reading.continues(earlier):
-                self.unconfirmed.discard(name)
-            elif earlier is None:
+            if earlier is None:
                 self.unconfirmed.add(name)
+            elif earlier.holder and earlier.holder != reading.holder:
+                self._replaced.add(name)
+            elif reading.continues(earlier) and (reading.has_lasted or name not in self._replaced):
+                self.unconfirmed.discard(name)
             self._last[name] = reading
 
     @property
     def patience_s(self) -> float:
-        """The time for one change of leader: the Lease expires, and its next holder renews it."""
+        """The time for one change of leader: the Lease expires, its next holder starts, and then lasts."""
         duration_s = max((self._last[name].duration_s for name in self.unconfirmed), default=0)
-        return 2 * min(duration_s, _LONGEST_DURATION_S)
+        return 3 * min(duration_s, _LONGEST_DURATION_S)

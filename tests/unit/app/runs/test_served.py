@@ -198,6 +198,7 @@ class ElectingHost:
         began_s, lasts_s = max(term for term in self.terms if term[0] <= self.clock.now)
         renewed_s = began_s + min(self.clock.now - began_s, lasts_s) // self.period_s * self.period_s
         spec = {"holderIdentity": f"m_{began_s}", "leaseDurationSeconds": self.duration_s}
+        spec["acquireTime"] = format_utc(10**9 + began_s)  # the masters' clock is years behind the laptop's
         spec["renewTime"] = format_utc(10**9 + renewed_s)
         lease = {"kind": "Lease", "metadata": {"resourceVersion": 10**12 + int(renewed_s)}, "spec": spec}
         nodes = json.dumps({"columnDefinitions": [{"name": "Name"}, {"name": "Status"}], "rows": []})
@@ -223,8 +224,16 @@ def after_both_checks(terms, workers_s, **pace):
 def test_controller_that_exits_after_taking_its_lease_is_not_running(workers_s, restart_s):
     terms = [(began_s, 1) for began_s in range(0, 1000, restart_s)]
     failures, waited_s = after_both_checks(terms, workers_s)
-    assert failures == ["kube-scheduler has taken its lease, but does not renew it, as if it exits at every start"]
-    assert waited_s == 30
+    (failure,) = failures
+    assert failure.startswith("kube-scheduler has taken its lease, but was not seen to keep it")
+    assert 45 <= waited_s <= 47
+
+
+@pytest.mark.parametrize("lasts_s", [2, 5, 11])
+@pytest.mark.parametrize("workers_s", [19, 31, 300])
+def test_controller_that_renews_while_it_starts_and_then_exits_is_not_running(workers_s, lasts_s):
+    terms = [(began_s, lasts_s) for began_s in range(0, 1000, lasts_s + 17)]
+    assert after_both_checks(terms, workers_s)[0]
 
 
 def test_last_renewal_before_an_exit_does_not_count():
@@ -237,7 +246,8 @@ def test_last_renewal_before_an_exit_does_not_count():
         pytest.param([(0, 999)], 11, {}, 0, id="the usual readings suffice"),
         pytest.param([(0, 999)], 0, {}, 2, id="two quick readings"),
         pytest.param([(0, 4), (20, 999)], 60, {}, 2, id="a new leader between them"),
-        pytest.param([(0, 0), (20, 999)], 0, {}, 22, id="a new leader after them"),
+        pytest.param([(0, 0), (20, 999)], 0, {}, 36, id="a new leader after them"),
+        pytest.param([(0, 0), (170, 999)], 0, {"period_s": 26, "duration_s": 137}, 326, id="a slow new leader"),
         pytest.param([(0, 999)], 0, {"period_s": 40, "duration_s": 137}, 40, id="a slow election"),
     ],
 )
