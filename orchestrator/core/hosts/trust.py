@@ -8,6 +8,9 @@ from orchestrator.core.hosts.encryption import EncryptionRule, key_fingerprints
 from orchestrator.core.model.key_fingerprint import KeyFingerprint
 from orchestrator.core.text import to_int
 
+_HARMLESS_DELAY_S = 60
+"""A run waits longer than this for its services, so a certificate that starts sooner only delays it."""
+
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
@@ -62,7 +65,7 @@ def parse_certificates(text: str, limit: int) -> tuple[Certificate, ...]:
 
 def _parse_certificate(path: str, state: str, ends: str, names: str, starts: str = "", now: str = "") -> Certificate:
     starts_s = _parse_date(starts)
-    if 0 < to_int(now) < starts_s:
+    if 0 < to_int(now) < starts_s - _HARMLESS_DELAY_S:
         state = "early"
     alternatives = frozenset(re.findall(r"(?:DNS|IP Address):([^,\s]+)", names))
     return Certificate(path, state, ends, alternatives, starts_s=starts_s)

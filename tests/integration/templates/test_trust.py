@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 import yaml
 from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from harness.certificates import CertificateAuthority
 from orchestrator.adapters.tokens import PublicKeys
 from orchestrator.core.hosts.parse_member import parse_trust
 from orchestrator.core.hosts.trust import Trust
-from tests.integration.templates.host import FakeHost, volume_values
+from tests.integration.templates.host import WITHOUT_APPLETS, FakeHost, volume_values
 
 TWO_MONTHS = timedelta(days=60)
 SECRET = "bm90aGluZyBidXQgYSBzZWNyZXQga2V5ISE="
@@ -76,12 +77,29 @@ def test_expired_certificate_is_reported(host: FakeHost) -> None:
     assert [certificate.state for certificate in trust.certificates] == ["expired"]
 
 
+@WITHOUT_APPLETS
 def test_certificate_is_early_if_the_hosts_clock_is_before_its_start(host: FakeHost) -> None:
     peer = make_certificate(host.root, "peer", TWO_MONTHS)
     host.program("date", "echo 1000000000")
     (certificate,) = query_trust(host, peer, peer, "")[0].certificates
     assert certificate.state == "early"
     assert certificate.is_valid_at(peer.stat().st_mtime)
+
+
+@pytest.mark.parametrize(
+    ("parts", "state"),
+    [(["ca"], "early"), (["leaf", "ca"], "early"), (["ca", "ca"], "")],
+    ids=["ca", "chain", "bundle"],
+)
+@WITHOUT_APPLETS
+def test_first_ca_of_a_bundle_may_be_early(host: FakeHost, parts: list[str], state: str) -> None:
+    authority = CertificateAuthority.new("ca")
+    authority.issue(host.root / "leaf", ["etcd0"], TWO_MONTHS)
+    pems = {"ca": authority.certificate.public_bytes(Encoding.PEM), "leaf": (host.root / "leaf.crt").read_bytes()}
+    file = host.root / "file"
+    file.write_bytes(b"".join(pems[part] for part in parts))
+    host.program("date", "echo 1000000000")
+    assert [certificate.state for certificate in query_trust(host, file, file, "")[0].certificates] == [state]
 
 
 def test_only_public_keys_leave_the_host(host: FakeHost) -> None:
@@ -96,6 +114,13 @@ def test_only_public_keys_leave_the_host(host: FakeHost) -> None:
     assert "PRIVATE" not in result.stdout + result.stderr
     host.program("openssl", "cat >/dev/null; exit 1")
     assert host.look("observe/public_keys.sh", files=(host.root / "private",)).returncode != 0
+
+
+def test_old_public_key_counts_once_it_is_appended(host: FakeHost) -> None:
+    keys = [CertificateAuthority.new(name).key.public_key() for name in ("new", "old")]
+    file = host.root / "sa.pub"
+    file.write_bytes(b"".join(key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo) for key in keys))
+    assert PublicKeys(host.look_bytes("observe/public_keys.sh", files=(file,))).keys == keys
 
 
 @pytest.mark.parametrize(

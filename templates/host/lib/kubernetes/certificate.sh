@@ -10,6 +10,8 @@ certificate() (
     *) state=unread ;;
     esac
     case $details in *notBefore=*) start=${details#*notBefore=} ;; esac
+    # A bundle may begin with a CA that is to take over later.
+    case $details in *CA:TRUE*) [ "$(grep -c 'BEGIN CERTIFICATE' "$1")" -le 1 ] || start= ;; esac
     case $details in *'Subject Alternative Name'*) names=${details#*Subject Alternative Name*"$newline"} ;; esac
     if [ "$state" = soon ]; then x509 "$1" "${2-}" -checkend 0 >/dev/null || state=expired; fi
     # Of the text from a date on, and from the names on, only the first line counts.

@@ -50,5 +50,6 @@ def test_wrong_clock_is_blamed_instead_of_the_certificates(offset_s, state, word
     assert "renew" not in next_line
 
 
-def test_certificate_is_valid_from_its_first_second():
-    assert not list(check_certificate_expiry(outage("/pki/peer.crt", 0)))
+@pytest.mark.parametrize("offset_s", [0, -1, -29])
+def test_new_certificate_does_not_block_a_host_whose_clock_is_seconds_behind(offset_s):
+    assert not list(check_certificate_expiry(outage("/pki/peer.crt", 0, offset_s)))
