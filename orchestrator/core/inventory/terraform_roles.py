@@ -186,9 +186,12 @@ def _master_offers(lists: HostLists) -> list[tuple[str, ...]]:
     names = _master_candidates(lists) or without_role or general
     names += [name for name in _larger_than(lists, names) if name not in names]
     offers = _series(names)
-    count = len(hosts_in(lists, names))
-    if offers and all(len(hosts_in(lists, offer)) < count for offer in offers):
-        offers.insert(2, tuple(names))  # not last, because only the first few are shown
+    # A union stays on one network, because it would otherwise have each master twice.
+    for network in [_network(name) for name in names if _network(name)] or [[]]:
+        union = tuple(name for name in names if _network(name) in (network, []))
+        count = len(hosts_in(lists, union))
+        if union and all(len(hosts_in(lists, offer)) < count for offer in offers if set(offer) <= set(union)):
+            offers.insert(2, union)  # not last, because only the first few are shown
     return offers
 
 

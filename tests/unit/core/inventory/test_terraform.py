@@ -122,9 +122,9 @@ def on_two_networks(hosts):
 @pytest.mark.parametrize(
     ("values", "offers"),
     [
-        ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 3),
+        ({"masters": on_two_networks(MASTERS), "workers": on_two_networks(WORKERS)}, 2),
         ({"masters": MASTERS, "workers": on_two_networks(WORKERS)}, 2),
-        ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 3),
+        ({"master_internal_ips": MASTERS, "master_external_ips": ["192.0.2.1"], "workers": WORKERS}, 2),
         ({"a_masters": MASTERS, "a_workers": WORKERS, "b_masters": ["10.1.0.1"], "b_workers": ["10.1.0.2"]}, 6),
         ({"servers": list(MASTERS.values()), "agents": WORKERS}, 1),
         ({"servers": ["ops@10.0.0.11", "ops@10.0.0.12"], "nfs_ip": "10.9.9.9", "workers": WORKERS}, 3),
@@ -169,6 +169,14 @@ async def test_ignored_output_with_more_masters_is_offered_alone_and_with_the_fi
     found = await run_offers({first: "10.0.0.10", others: SHAPES[shape](MASTERS), "workers": WORKERS}, tmp_path)
     assert EXPECTED in found
     assert (["10.0.0.10", *MASTERS.values()], list(WORKERS.values())) in found
+
+
+async def test_union_does_not_have_a_master_on_two_networks(tmp_path):
+    public = ["192.0.2.11", "192.0.2.12"]
+    values = {"master_ip": "10.0.0.10", "cp_private_ips": MASTERS, "cp_public_ips": public}
+    offered = [set(masters) for masters, _ in await run_offers(values, tmp_path)]
+    assert {"10.0.0.10", *MASTERS.values()} in offered
+    assert not any({"10.0.0.11", "192.0.2.11"} <= masters for masters in offered)
 
 
 async def test_union_is_among_the_offers_that_are_shown(tmp_path):
