@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.old_workers import skip_strangers
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
+from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings
@@ -101,7 +102,10 @@ async def run_preflight(
         bindings = check_snapshot_bindings(cluster.inventory, restored, settings.grants)
         findings += tuple(apply_overrides(finding, overrides) for finding in (*versions, *bindings))
     if snapshot and backup_metadata.strip():
-        metadata_findings = check_metadata(backup_metadata, snapshot, cluster.inventory, observation.facts_by_host)
+        rollbacks = await find_rollbacks(cluster, observation.facts_by_host)
+        metadata_findings = check_metadata(
+            backup_metadata, snapshot, cluster.inventory, observation.facts_by_host, rollbacks
+        )
         findings = sort_findings((*findings, *(apply_overrides(finding, overrides) for finding in metadata_findings)))
     findings += tuple(check_unexamined_left_out(cluster.inventory, observation.unreachable))
     findings = sort_findings(

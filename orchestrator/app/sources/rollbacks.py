@@ -10,8 +10,9 @@ from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.replay.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
 
 
-async def find_rollbacks(cluster: Cluster, masters: Mapping[str, HostFacts]) -> tuple[Rollback, ...]:
-    changes = {*facts.markers.changes for facts in masters.values()}
+async def find_rollbacks(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[Rollback, ...]:
+    masters = [host.name for host in cluster.inventory.masters if host.name in facts_by_host]
+    changes = {*facts_by_host[name].markers.changes for name in masters}
     runs = {change.run for change in changes if change.step in REPLACING_STEPS}
     if len(runs) < 2:  # a restore and its rollback
         return ()

@@ -1,19 +1,25 @@
 """Check what has changed since a backup's metadata was written."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, ScheduledBackupMetadata, read_backup_metadata
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.text import printable
+from orchestrator.core.replay.rollbacks import Rollback
+from orchestrator.core.text import format_utc, printable
+from orchestrator.core.times import parse_timestamp
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError
 
 
 def check_metadata(
-    text: bytes, snapshot: SnapshotFacts, inventory: Inventory, facts_by_host: Mapping[str, HostFacts]
+    text: bytes,
+    snapshot: SnapshotFacts,
+    inventory: Inventory,
+    facts_by_host: Mapping[str, HostFacts],
+    rollbacks: Sequence[Rollback] = (),
 ) -> Iterator[Finding]:
     """Compare the cluster with the backup's metadata, or warn that the metadata cannot be used.
 
@@ -25,7 +31,7 @@ def check_metadata(
         what = f"metadata file next to the snapshot ignored: it is {printable(str(error))}"
         yield warn(Check.OTHER_FACTS, "", what, "make sure that this is the snapshot you want")
     else:
-        yield from check_changes_since_backup(metadata, snapshot, inventory, facts_by_host)
+        yield from check_changes_since_backup(metadata, snapshot, inventory, facts_by_host, rollbacks)
 
 
 def check_changes_since_backup(
@@ -33,6 +39,7 @@ def check_changes_since_backup(
     snapshot: SnapshotFacts,
     inventory: Inventory,
     facts_by_host: Mapping[str, HostFacts],
+    rollbacks: Sequence[Rollback] = (),
 ) -> Iterator[Finding]:
     """Report how the cluster differs from the backup's metadata.
 
@@ -55,6 +62,11 @@ def check_changes_since_backup(
             "take a snapshot of this cluster; if it was renamed, or you want to replace it: --override other-cluster",
             can_override=True,
         )
+    for rollback in rollbacks:
+        if rollback.covers(parse_timestamp(metadata.taken_at_utc) or 0):
+            what = f"the backup has the data that run {rollback.run} has rolled back"
+            remedy = f"unless you want that data again, specify a backup from before {format_utc(rollback.from_s)}"
+            yield warn(Check.ROLLED_BACK, "", what, f"{remedy} or after {format_utc(rollback.until_s)}")
     if not metadata.has_quorum:
         what = f"the backup was taken from {metadata.host} without a confirmed quorum: it may lack newer writes"
         has_newer = any(facts.member.revision > snapshot.revision for facts in facts_by_host.values())

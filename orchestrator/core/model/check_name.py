@@ -116,6 +116,7 @@ class Check(StrEnum):
     REBUILD = "rebuild"
     REFUSED_VERSION = "refused-version"
     ROLE_BINDING = "role-binding"
+    ROLLED_BACK = "rolled-back"
     RUNTIME = "runtime"
     RUNTIME_DOWN = "runtime-down"
     SCHEDULE_ENCRYPTION = "schedule-encryption"

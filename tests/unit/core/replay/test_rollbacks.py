@@ -5,12 +5,13 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
+from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
 from orchestrator.core.replay.rollbacks import Rollback, read_data_swap, rollbacks_among, without_rolled_back
 from orchestrator.core.text import format_utc
 from orchestrator.errors import suggest_command
-from tests.support.builders import masters, snapshot_facts
+from tests.support.builders import inventory, masters, snapshot_facts
 
 START_S = 1_800_000_000
 RESTORE, UNDO = "20270115t080000z-0001", "20270115t090000z-0002"
@@ -77,6 +78,12 @@ def test_neither_an_abort_nor_a_second_restore_is_a_rollback():
     restored_twice = {RESTORE: [report("commit.place", 100)], UNDO: [report("commit.place", 200)]}
     assert not list(rollbacks_among(aborted))
     assert not list(rollbacks_among(restored_twice))
+
+
+@pytest.mark.parametrize(("taken_s", "count"), [(50, 0), (150, 1), (250, 0)])
+def test_plan_warns_of_a_backup_whose_data_was_rolled_back(taken_s, count):
+    findings = check_changes_since_backup(backup(taken_s).metadata, snapshot_facts(1), inventory(), {}, [ROLLBACK])
+    assert sum(UNDO in finding.what for finding in findings if finding.name == "rolled-back") == count
 
 
 def test_check_considers_rolled_back_data_only_if_there_is_no_other():
