@@ -18,7 +18,7 @@ from orchestrator.core.checks.start import api_server_version
 from orchestrator.core.hosts.stored_data import StoredData
 from orchestrator.core.inventory.host_commands import suggest_on_hosts
 from orchestrator.core.model.check_name import Check
-from orchestrator.core.monitor.problem import CHECK, Level, Problem, Steps, take_backup
+from orchestrator.core.monitor.problem import CHECK, Level, Problem, Steps, run_jobs, take_backup
 from orchestrator.core.monitor.state import BackupState
 from orchestrator.core.text import join_names, shell_line
 from orchestrator.core.timeouts import MAX_CLOCK_AHEAD_S
@@ -66,7 +66,10 @@ def _explain_refusal(state: BackupState, refusal: str) -> Problem:
     backup = take_backup(state)
     if backup == CHECK:
         return Problem(Level.CRITICAL, "", what, CHECK)
-    return Problem(Level.CRITICAL, "", what, (*_move_aside(state, strays), *backup))
+    # A master whose newest backup is set aside would report it as gone.
+    bereft = [host for host, schedule in state.scheduled.items() if schedule.name in {stray.name for stray in strays}]
+    backups = [*run_jobs(state, host, "backup") for host in bereft if host in state.serving]
+    return Problem(Level.CRITICAL, "", what, (*_move_aside(state, strays), *(backups or backup)))
 
 
 def _find_interlopers(state: BackupState, backups: Sequence[StoredBackup]) -> list[StoredBackup] | None:

@@ -262,6 +262,14 @@ def test_latest_passes_over_a_backup_without_a_quorum_only_for_later_writes(hist
     assert require_newest_good(backups, "prod-1", "", None, NOW_S) == backups[-1]
 
 
+def test_master_whose_newest_backup_is_set_aside_takes_another():
+    stray = backup(90_000, "master-2", kube_system_uid="new")
+    status = status_of(ONE, replace(TWO, name=stray.name), backups=[backup(10), stray, backup()])
+    move, start = status.document().problems[0].next.split(" && ssh ")
+    assert move.split()[2] in start.split()
+    assert BACK_UP in start
+
+
 @pytest.mark.parametrize("seed", range(12))
 def test_renewal_has_the_installed_options(seed):
     choose = random.Random(seed).choice
