@@ -6,6 +6,7 @@
 # before the copy began. etcd may still be filling that block, so the next piece begins with it.
 block_bytes=4096
 {% include "host/lib/etcd/query_client.sh" %}
+{% include "host/lib/etcd/is_unused.sh" %}
 has_quorum() ( # The member then has every write that was acknowledged before this call.
 {{ client }}
     case $(query_health | tr -d ' ') in *'"health":"true"'* | *'"health":true'*) ;; *) false ;; esac

@@ -139,12 +139,19 @@ may_go_on() { # A run that has failed must record that before it gives way.
         [ "$failures" -lt "$max_failures" ] && ! has_newer_files
     fi
 }
+# A destination that allows no replacing refuses a piece for ever if it has kept a part of it. If a later piece got
+# through, delete this one: the archiver then copies the segment from its beginning, under a new name.
+give_up_piece() { # NAME
+    if is_uploaded "$(printf '%s\n' "${1%/*}"/*.gz* | tail -n 1)"; then rm -f "$1"; fi
+}
 are_older_files_due() { # They are tried in two runs, and then once a day.
     [ "$rounds" -lt 2 ] || [ "$began" -lt "$round_s" ] || [ $((began - round_s)) -ge "$retry_older_s" ]
 }
 upload_older_files() { # NAME...: a refusal is quick, but a dead link must not hold up the next backup's upload.
     lost_s=0
     for name; do
+        # Only files that have failed before are left. A round that began with them again after each piece would never end.
+        if has_new_pieces && grep -qsxF -- "$name" "$tried"; then break; fi
         give_way
         tried_s=$(date +%s)
         try "$name" || lost_s=$((lost_s + $(date +%s) - tried_s))
@@ -169,6 +176,7 @@ fi
 for list in "$earlier" "$tried"; do
     forget_deleted "$list" || exit 1
 done
+touch "$ledger" # `backup status` ignores a ledger that is older than this script.
 
 # A destination that allows only new files refuses those that it has, for ever. So a file that an earlier command has
 # uploaded comes last, and its failure is excused. The newest files are never excused: they show that the command works.
@@ -199,6 +207,7 @@ for name in $(untried_first "$(echo "$new" | not_among "$ledger" | match_any "$r
     may_go_on || break
     try "$name" || failures=$((failures + 1))
 done
+case $refused in wal/pieces/*) give_up_piece "$refused" ;; esac
 if [ -z "$failure" ] && [ -n "$due" ]; then
     # shellcheck disable=SC2046 # No name contains a space.
     upload_older_files $(untried_first "$due")

@@ -149,7 +149,8 @@ record_holes() { # SERIES: etcd keeps only five .snap files, so the evidence doe
 
 # The quorum is confirmed first, so that the holes and the writes before this time are among those that are found below.
 label=$(name_of_time "$(time_for_name)")
-has_quorum || label=$label-noquorum
+# If etcd's directory has moved, the member that responds no longer writes to this WAL.
+if ! has_quorum || is_unused "$member" "$wal"; then label=$label-noquorum; fi
 rename_old_markers
 if position=$(current_series); then
     prune "${position% *}" # first, because it may free the space that is needed

@@ -1,6 +1,7 @@
 """`backup status LOCATION`, which needs no inventory, host or key unless the location is on a master."""
 
 import posixpath
+from dataclasses import replace
 
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.listing import list_cluster_files
@@ -57,4 +58,6 @@ async def _read_copy(place: str, now_s: int, session: Session) -> BackupCopy | P
     async with open_directory(location, cluster) as directory:
         files = await list_cluster_files(directory, latest.metadata.cluster)
     archive = await wal_archive_at(location, cluster, backups)
+    if not isinstance(location, HostLocation):  # `cp -r` and `aws s3 sync` date a segment hours after its last write
+        archive = replace(archive, has_file_times=False)
     return BackupCopy(latest, backups, archive, newest_archives(files, [latest.metadata.cluster]), now_s)

@@ -36,6 +36,11 @@ def command_variables(command: str) -> set[str]:
     return set(re.findall(r"\$\{?(FILE|NAME)\b", command))
 
 
+def has_dated_destination(command: str) -> bool:
+    """Return whether a command formats the date, as in `s3://etcd/$(date +%F)/$NAME`. A replay reads one directory."""
+    return bool(re.search(r"(\$\(|`) *(/\S*/)?date [^)`]*\+", command))
+
+
 def upload_program(command: str) -> str:
     """Return the program that a command starts with, or an empty string if only a shell could tell."""
     match = re.match(r" *([\w/][\w/.+-]*) +[^ (]", command)

@@ -31,7 +31,7 @@ class Piece:
         offset: Where the range begins in the segment. A piece that begins at 0 replaces all earlier ones.
         size_bytes: The size of the stored file, which shows whether an upload was cut short.
         time_s: When the archiver began, in seconds since 1970.
-        had_quorum: Whether the member had a quorum after that time. Otherwise the piece may lack earlier writes.
+        had_quorum: Whether the member used this WAL and had a quorum after that time. If not, writes may be missing.
         name: The path in the archive.
     """
 

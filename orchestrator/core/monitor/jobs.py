@@ -155,6 +155,9 @@ def _check_installation(state: BackupState) -> Iterator[Problem]:
         yield Problem(Level.OK, "", what, renew(state))
     if not settings.upload:
         yield Problem(Level.OK, "", "the schedule uploads nothing; unless you copy its directory, add --upload")
+    elif state.scatters_wal:
+        what = "only backups count as uploaded: the date in the upload command separates the WAL from its backup"
+        yield Problem(Level.OK, "", f"{what}; upload to one directory")
     if refusal := find_ignored_refusal(settings.upload):
         yield Problem(Level.WARNING, "", refusal)
     elif redirect := find_ignored_redirect(settings.upload):

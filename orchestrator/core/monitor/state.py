@@ -16,7 +16,7 @@ from orchestrator.core.backups.cluster_schedule import installed_settings
 from orchestrator.core.backups.recoverable import Listings, own_backups
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule, VerificationStatus, age_at
 from orchestrator.core.backups.schedules import ScheduleSettings, backup_directory
-from orchestrator.core.backups.uploads import UploadStatus
+from orchestrator.core.backups.uploads import UploadStatus, has_dated_destination
 from orchestrator.core.backups.wal_archive import latest_recoverable_s, parse_archive, uploaded_archive
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
@@ -152,6 +152,15 @@ class BackupState:
     def uploads(self) -> bool:
         return any(schedule.upload for schedule in self.scheduled.values())
 
+    @property
+    def scatters_wal(self) -> bool:
+        """Whether the WAL is uploaded to other directories than the backup that it continues."""
+        return bool(self.settings and self.settings.wal and has_dated_destination(self.settings.upload))
+
+    @property
+    def uploads_pieces(self) -> bool:
+        return not self.scatters_wal and any(schedule.uploads_pieces for schedule in self.scheduled.values())
+
     @cached_property
     def uploaded_until_s(self) -> int | None:
         """The last moment that can be recovered from the files for which the upload command has succeeded."""
@@ -160,7 +169,8 @@ class BackupState:
             restorable = self._restorable(host)
             backups = [backup for backup in restorable if metadata_path_for(backup.file) in schedule.uploaded]
             local = schedule.archiver.archive if schedule.archiver else parse_archive(())
-            times_s.append(latest_recoverable_s(backups, uploaded_archive(schedule.uploaded, local)))
+            copy = uploaded_archive(() if self.scatters_wal else schedule.uploaded, local)
+            times_s.append(latest_recoverable_s(backups, copy))
         return max(filter(None, times_s), default=None)
 
     def _restorable(self, host: str) -> list[StoredBackup]:

@@ -1,6 +1,7 @@
 """The pieces of the open segment, from the archiver through the uploader to the monitor and a replay."""
 
 import contextlib
+import fcntl
 import gzip
 import json
 import os
@@ -9,6 +10,7 @@ import shlex
 import shutil
 import subprocess
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -32,13 +34,15 @@ BLOCK = 4096
 
 
 @pytest.fixture
-def master(host: FakeHost) -> Master:
+def master(host: FakeHost) -> Iterator[Master]:
     host.program("store", NEW_FILES_ONLY.format(host.root / "copy"))
     master = Master(host, host.member / "wal").install(upload=STORE)
     host.program("curl", HEALTHY)
     master.write(0)
     os.truncate(master.wal / name(0), 500 * BLOCK)
-    return master
+    with (host.member / "snap/db").open("w") as database:
+        fcntl.flock(database, fcntl.LOCK_EX)  # as a running etcd does
+        yield master
 
 
 def write_at(master: Master, offset: int, content: bytes) -> None:
@@ -157,6 +161,61 @@ def test_member_without_a_quorum_does_not_advance_the_uploaded_time(master: Mast
     backup = master.add_backup(0, age_s=900)
     upload(master)
     assert uploaded_until_s(master) == list_local_backups(backup.parent)[0].taken_at_s
+
+
+@pytest.mark.every_shell
+def test_wal_that_etcd_has_left_behind_does_not_advance_the_uploaded_time(master: Master) -> None:
+    assert archive(master).had_quorum
+    database = master.host.member / "snap/db"
+    database.rename(master.host.root / "new-disk.db")
+    database.touch()
+    assert not archive(master).had_quorum
+
+
+@pytest.mark.every_shell
+def test_piece_that_the_destination_has_kept_but_not_confirmed_is_replaced(master: Master) -> None:
+    archive(master)
+    master.add_backup(0, age_s=900)
+    upload(master)
+    cut = archive(master)
+    (master.host.root / "copy/wal" / cut.name).write_bytes(b"cut")
+    upload(master, 1)
+    assert f"wal/{cut.name}" in master.piece_names(), "the destination may only be down"
+    archive(master)
+    upload(master, 1)
+    whole = archive(master)
+    assert upload(master) == [f"wal/{whole.name}"]
+    assert (whole.offset, uploaded_until_s(master)) == (0, whole.time_s - 4)
+
+
+def test_round_of_older_files_ends_although_pieces_keep_arriving(master: Master) -> None:
+    archive(master)
+    oldest, old, _ = (master.add_backup(0, age_s) for age_s in (90, 60, 30))
+    upload(master)
+    master.install(upload=f"{STORE} edited")
+    slow_refusal = f"sh {master.host.root}/archiver.sh; exit 1"
+    master.host.program("store", f"case $1 in {old.name} | {oldest.name}) {slow_refusal} ;; esac")
+    assert upload(master).count(old.name) == 1
+
+
+def test_renewal_during_an_outage_keeps_the_uploaded_time(master: Master) -> None:
+    piece = archive(master)
+    master.add_backup(0, age_s=900)
+    upload(master)
+    archive(master)
+    master.install(upload=STORE).host.program("store", "exit 1")
+    upload(master, 1)
+    assert uploaded_until_s(master) == piece.time_s - 4
+
+
+def test_copy_of_a_whole_directory_without_pieces_is_not_dated_by_its_files(master: Master) -> None:
+    master.write(1, age_s=600)
+    archive(master)
+    backup = master.add_backup(0, age_s=900)
+    copy = master.host.root / "copy"
+    shutil.copytree(master.folder, copy, ignore=shutil.ignore_patterns("pieces"), copy_function=shutil.copy)
+    status = json.loads(run_forked(("backup", "status", copy, "--json")).out)
+    assert status["recoverable_until_s"] == list_local_backups(backup.parent)[0].taken_at_s
 
 
 def test_markers_are_uploaded_before_the_pieces_with_their_time_in_their_name(master: Master) -> None:

@@ -137,8 +137,7 @@ def _time_metrics(state: BackupState) -> Iterator[_Metric]:
     yield "recoverable_until_timestamp_seconds", "Last moment that the masters' disks recover, or 0.", on_masters
     uploaded = {"": state.uploaded_until_s or 0} if state.uploads else {}
     yield "uploaded_until_timestamp_seconds", "Last moment that the uploaded files recover, or 0.", uploaded
-    has_pieces = any(schedule.uploads_pieces for schedule in state.scheduled.values())
-    yield "uploads_pieces", "Whether the schedule uploads the open WAL segment.", {"": int(has_pieces)}
+    yield "uploads_pieces", "Whether the schedule uploads the open WAL segment.", {"": int(state.uploads_pieces)}
 
 
 def _cluster_metrics(status: ScheduleStatus) -> Iterator[_Metric]:

@@ -6,12 +6,7 @@ schedule_setting() { # NAME SCRIPT
 assigned_path() { # NAME SCRIPT
     sed -n "s/^$1='\{0,1\}\([^']*\)'\{0,1\}\$/\1/p" "$2" | head -n 1
 }
-is_unused() ( # MEMBER WAL: a running etcd locks its database, and writes to its WAL before it writes to that.
-    if [ ! -e "$1/snap/db" ] || flock -n "$1/snap/db" true; then exit 0; fi
-    segments=$(live_segments "$2")
-    logged=$(stat -c %Y "$2/${segments##* }") || exit 0
-    [ "$(stat -L -c %Y "$1/snap/db")" -gt $((logged + 300)) ]
-) 2>/dev/null
+{% include "host/lib/etcd/is_unused.sh" %}
 describe_recent_holes() ( # MEMBER WAL POSITION: the archiver may be yet to record them, or may be too old to do so.
     read -r series _ <"$3" || exit 0
     born=$(stat -L -c %W "$1/snap/db") # The leader's snapshot replaces the database.

@@ -128,6 +128,18 @@ def test_notes_are_no_warnings(schedule_format, upload, note):
     assert note in problem.what
 
 
+@pytest.mark.parametrize(
+    ("upload", "is_dated"),
+    [("put $(date -u +%F)/$NAME", True), ("put `/bin/date +%F`/$NAME", True), ("put $NAME; log $(date)", False)],
+)
+def test_wal_below_another_days_prefix_does_not_count_as_uploaded(upload, is_dated):
+    files = schedule_files(replace(ON_ONE, wal=True, upload=upload))["master-1"]
+    uploaded = frozenset({f"wal/{piece(1, 100).name}", f"{based().name}.json"})
+    status = status_of(master_schedule(files=files, upload=UPLOADED, uploaded=uploaded), backups=[based()])
+    assert status.document().uploaded_until_s == (TAKEN_S if is_dated else NOW_S - 100)
+    assert any("the date" in problem.what for problem in status.verdict.problems) == is_dated
+
+
 def test_gap_that_the_other_master_covers_is_a_note():
     files = [piece(1, 700), piece(3, 100), piece(1, 250, host=2)]
     document = copy_status([based(), based(2, TAKEN_S - HOUR)], files).document()
