@@ -57,9 +57,9 @@ def _find_series_with_pieces(directory: Path) -> list[WalSource]:
         for series in archive.glob(f"{PIECES_DIRECTORY}/{pattern}/"):
             closed = [path.name for path in (archive / series.name).glob("*.wal.gz*")]
             names += [f"{series.name}/{file}" for file in closed]
-            closed_segments = {file.partition(".")[0] for file in closed}
+            replaced = {file.partition(".")[0] for file in sorted(closed)[:-1]}  # the last may be cut short
             for segment in series.glob("*/"):
-                if segment.name not in closed_segments:  # a copy may have a year of those
+                if segment.name not in replaced:  # a copy may have a year of those
                     names += [path.relative_to(archive).as_posix() for path in segment.iterdir()]
         if names:
             return archive_sources("", str(archive), names)

@@ -103,7 +103,6 @@ def _find_other_writer(copy: WalCopy) -> str | None:
 def _paths_in(copy: WalCopy) -> Iterator[str]:
     for source in copy.sources:
         for segment in source.segments:
-            if segment.pieces:
-                yield from map(source.path_of, segment.pieces)
-            else:
+            yield from map(source.path_of, (*segment.pieces, *segment.spare_pieces))
+            if not segment.pieces:
                 yield f"{source.directory}/{segment.file}"

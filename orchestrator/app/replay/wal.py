@@ -20,6 +20,7 @@ from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.backups.wal_pieces import Piece
 from orchestrator.core.backups.writers import read_untrusted
+from orchestrator.core.checks.volume import WAL_SEGMENT_BYTES
 from orchestrator.core.hosts.bare import is_empty
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
@@ -125,7 +126,22 @@ class WalAccess:
         async with asyncio.timeout_at(self.deadline_s):
             if segment.pieces:
                 return await self._fetch_pieces(source, segment.pieces)
+            if segment.spare_pieces:
+                return await self._fetch_file_or_pieces(source, segment)
             return SegmentContent(await self.fetch(source, segment))
+
+    async def _fetch_file_or_pieces(self, source: WalSource, segment: Segment) -> SegmentContent:
+        """Use the pieces if they reach further than the file, which the masters' loss may have cut short."""
+        try:
+            content, fault = await self.fetch(source, segment), "it is cut short"
+        except (WalError, UsageError) as error:  # the pieces raise again if the secret key is missing
+            content, fault = memoryview(b""), str(error)
+        if len(content) >= WAL_SEGMENT_BYTES:  # etcd closes no smaller segment
+            return SegmentContent(content)
+        laid = await self._fetch_pieces(source, segment.spare_pieces)
+        if len(laid.records) < len(content):
+            return SegmentContent(content)
+        return SegmentContent(laid.records, fault, is_cut_short=True)
 
     async def _fetch_pieces(self, source: WalSource, pieces: Sequence[Piece]) -> SegmentContent:
         """Lay a segment's pieces over each other. Raises UsageError if the secret key opens none of them."""

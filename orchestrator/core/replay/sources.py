@@ -45,12 +45,14 @@ class Segment:
 
     Attributes:
         pieces: If an archive has no such file because the segment was still open, its pieces, in order.
+        spare_pieces: The pieces of a segment that does have a file. They help if its upload was cut short.
     """
 
     sequence: int
     first_index: int
     file: str
     pieces: tuple[Piece, ...] = field(default=(), hash=False)
+    spare_pieces: tuple[Piece, ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +136,7 @@ class WalSource:
 def list_segments(files: Iterable[str]) -> tuple[Segment, ...]:
     """Return the WAL segments among these file names, oldest first. They may be compressed and encrypted.
 
-    A piece is given by its path in the archive. It counts only if its segment has no file.
+    A piece is given by its path in the archive.
     """
     segments = {}
     pieces: defaultdict[tuple[int, int], list[Piece]] = defaultdict(list)
@@ -143,9 +145,12 @@ def list_segments(files: Iterable[str]) -> tuple[Segment, ...]:
             segments[position] = Segment(*position, file)
         elif piece := parse_piece(file):
             pieces[piece.sequence, piece.first_index].append(piece)
-    for position in pieces.keys() - segments.keys():
-        file = f"{position[0]:016x}-{position[1]:016x}.wal"
-        segments[position] = Segment(*position, file, tuple(sorted(pieces[position])))
+    for position, found in pieces.items():
+        ordered = tuple(sorted(found))
+        if position in segments:
+            segments[position] = replace(segments[position], spare_pieces=ordered)
+        else:
+            segments[position] = Segment(*position, f"{position[0]:016x}-{position[1]:016x}.wal", ordered)
     return tuple(sorted(segments.values()))
 
 

@@ -291,6 +291,13 @@ def test_copy_of_two_real_members_has_every_write_but_the_last_and_survives_faul
     status = run_forked(("backup", "status", copy, "--nagios"))
     assert status.code == 0, status.out
 
+    cut = copy / "wal" / newest.series / f"{pieces[-1].parent.name}.wal.gz"  # as if its upload had just begun
+    cut.parent.mkdir()
+    for content in (pieces[0].read_bytes()[:200], b""):
+        cut.write_bytes(content)
+        assert replay_copy(copy, str(revision - 1), end)[2] == revision - 1
+    cut.unlink()
+
     pieces[2].unlink()  # The second master's next piece has its entries.
     assert replay_copy(copy, "end", end)[2] >= revision - 1
 
