@@ -7,7 +7,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
-from orchestrator.core.replay.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
+lazy from orchestrator.core.replay.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
 
 
 async def find_rollbacks(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[Rollback, ...]:

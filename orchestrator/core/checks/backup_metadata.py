@@ -7,11 +7,11 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, warn
-from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.text import format_utc, printable
 from orchestrator.core.times import parse_timestamp
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError
+lazy from orchestrator.core.replay.rollbacks import Rollback
 
 
 def check_metadata(
