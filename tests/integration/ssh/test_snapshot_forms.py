@@ -85,7 +85,9 @@ def test_every_command_gets_the_snapshot(form, tmp_path, monkeypatch, capsys):
         run(f"{command.format(form.format(tmp_path))} -i prod-1.yml --identity key", monkeypatch)
         printed = capsys.readouterr().err
         assert "error: got it: True" in printed, command
-        assert ("connecting" in printed) == (form in HOST_FORMS), command
+        # Among several backups, a replay skips those whose data the masters have rolled back.
+        chooses_base = "--at" in command and Path(form).is_dir()
+        assert ("connecting" in printed) == (form in HOST_FORMS or chooses_base), command
 
 
 @pytest.mark.parametrize("form", LOCAL_FORMS)
