@@ -50,17 +50,31 @@ def _is_down(url: str, server: Subject) -> bool:
     return bool(address) and any(address in message for message in server.log.error_messages[:_RECENT_ERROR_MESSAGES])
 
 
+def _is_named_for_events(path: str) -> bool:
+    return "etcd" in path and "event" in path
+
+
+def _other_etcd_units(server: Subject) -> list[str]:
+    main = service_name(unit_of(server.host, ControlPlaneComponent.ETCD))
+    units = []
+    for unit in sorted(set(server.symptoms.etcd_units) - {main}):
+        is_backup_job = "backup" in unit or unit.startswith("orchestrator-")
+        if not is_backup_job:
+            units.append(unit)
+    for_events = [unit for unit in units if "event" in unit]
+    return for_events or units
+
+
 def _locate(urls: list[str], server: Subject) -> tuple[str, str]:
     """Return what runs that etcd, and the command that shows it. The ports of a broken manifest may be unknown."""
     ports = set(map(url_port, urls))
     others = [pod for pod in server.facts.pods if pod.component is None]
     pods = [pod for pod in others if pod.client_ports & ports]
-    if pods := pods or [pod for pod in others if "etcd" in pod.path and "event" in pod.path]:
+    if not pods:
+        pods = [pod for pod in others if _is_named_for_events(pod.path)]
+    if pods:
         return f"the pod in {pods[0].path}", shell_line(("cat", "-n", pods[0].path))
-    main = service_name(unit_of(server.host, ControlPlaneComponent.ETCD))
-    units = sorted(set(server.symptoms.etcd_units) - {main})
-    units = [unit for unit in units if "backup" not in unit and not unit.startswith("orchestrator-")]
-    units = [unit for unit in units if "event" in unit] or units
+    units = _other_etcd_units(server)
     if len(units) == 1:
         return f"the unit {units[0]}", shell_line(("journalctl", "--no-pager", "-n", "50", "-u", units[0]))
     if any(_is_local(url, server.facts) for url in urls):

@@ -106,7 +106,8 @@ def kubectl_on(host: Host, kubeconfig: str, inventory: Inventory, down: Collecti
     if not (host.kubectl and kubeconfig):
         return WITHOUT_MASTER
     prefix = host_kubectl(host.kubectl, kubeconfig).prefix
-    lacks_master = inventory.left_out or inventory.gone or any(other.name in down for other in inventory.hosts_to_stop)
+    is_any_down = any(other.name in down for other in inventory.hosts_to_stop)
+    lacks_master = is_any_down or inventory.left_out or inventory.gone
     if lacks_master and host.api_url:  # the kubeconfig's server may be that master
         prefix += ("--server", host.api_url)
     return KubectlCommand(prefix, host.name, inventory, host.sudo is Sudo.PASSWORD)
