@@ -8,6 +8,7 @@ from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.health import compare_members
 from orchestrator.app.session.old_workers import compare_with_nodes
 from orchestrator.app.session.optional import Unavailable, optional
+from orchestrator.app.session.rollbacks import find_rollbacks
 from orchestrator.app.sources.catalog import (
     Schedules,
     find_local_backups,
@@ -16,8 +17,8 @@ from orchestrator.app.sources.catalog import (
     list_scheduled_backups,
     query_schedules,
 )
-from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, outrun_backups
+from orchestrator.core.backups.rollbacks import without_rolled_back
 from orchestrator.core.checks.preflight import check_all
 from orchestrator.core.cost.live_keys import KEYS_PER_PAGE, key_page_query, newest_serving_member, read_key_page
 from orchestrator.core.diagnosis import queries
@@ -39,7 +40,6 @@ from orchestrator.core.hosts.kubelet import ControlPlaneComponent
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
 from orchestrator.core.model.finding import Finding
-from orchestrator.core.replay.rollbacks import without_rolled_back
 from orchestrator.core.runs.past import RunHistory
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.core.timeouts import COMPARE_FILES_S, FIRST_FILE_S, MAX_CLOCK_AHEAD_S, QUERY_S

@@ -13,11 +13,11 @@ from orchestrator.app.replay.wal import WalAccess, observe_masters, open_wal
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.rollbacks import find_rollbacks
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.fetch import load_stored
 from orchestrator.app.sources.local_paths import resolve_local
 from orchestrator.app.sources.locate import locate_snapshot
-from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core.backups.locations import (
     HostLocation,
     LatestScheduled,
@@ -25,10 +25,10 @@ from orchestrator.core.backups.locations import (
     Location,
     NewestInDirectory,
 )
+from orchestrator.core.backups.rollbacks import Rollback
 from orchestrator.core.option_values import DEFAULT_INVENTORY
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtRevision, BeforeDeletion
-from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.replay.timeline import OutOfReachError
 from orchestrator.errors import OrchestratorError, RefusedError, Task, suggest_retry, suggest_variant
 

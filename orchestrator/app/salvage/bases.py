@@ -14,12 +14,12 @@ from orchestrator.app.salvage.surviving_data import SurvivingData
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.session.rollbacks import find_rollbacks
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import find_local_backups
 from orchestrator.app.sources.locate import locate_snapshot
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job, take_snapshot
-from orchestrator.app.sources.rollbacks import find_rollbacks
 from orchestrator.core import timeouts
 from orchestrator.core.backups.locations import HostLocation, LatestScheduled, LocalLocation, NewestInDirectory
 from orchestrator.core.backups.salvage import (

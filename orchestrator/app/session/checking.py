@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.old_workers import skip_strangers
 from orchestrator.app.session.refusals import refuse_blocked, refuse_locked
-from orchestrator.app.sources.rollbacks import find_rollbacks
+from orchestrator.app.session.rollbacks import find_rollbacks
 from orchestrator.core.backups.catalog import recorded_kubernetes_versions
 from orchestrator.core.checks.backup_metadata import check_metadata
 from orchestrator.core.checks.bindings import check_snapshot_bindings

@@ -5,7 +5,7 @@ name, and roughly where the backup for an earlier moment is. More are read until
 """
 
 import math
-import random
+import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import batched
 
@@ -38,8 +38,12 @@ def _take_sample(files: Sequence[str]) -> Sequence[str]:
     """Return the newest files, and some others. At even distances, they could all be from one of two schedules."""
     older = files[:-_NEWEST]
     distance = len(older) // _SPREAD + 1
-    generator = random.Random(len(files))  # noqa: S311 - the same files must lead to the same choice
-    return [*map(generator.choice, batched(older, distance, strict=False)), *files[-_NEWEST:]]
+    spread = [min(batch, key=_scramble) for batch in batched(older, distance, strict=False)]
+    return [*spread, *files[-_NEWEST:]]
+
+
+def _scramble(file: str) -> int:
+    return zlib.crc32(file.encode(errors="replace"))
 
 
 def next_to_read(files: Sequence[str], read: Mapping[str, StoredBackup], chosen: StoredBackup | None) -> Sequence[str]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, ScheduledBackupMetadata, read_backup_metadata
+from orchestrator.core.backups.rollbacks import Rollback
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.check_name import Check
@@ -11,7 +12,6 @@ from orchestrator.core.text import format_utc, printable
 from orchestrator.core.times import parse_timestamp
 from orchestrator.etcd.snapshot import SnapshotFacts
 from orchestrator.formats import FormatError
-lazy from orchestrator.core.replay.rollbacks import Rollback
 
 
 def check_metadata(

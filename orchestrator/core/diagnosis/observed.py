@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.rollbacks import Rollback
 from orchestrator.core.backups.schedule_status import JobOutcome, MasterSchedule
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import EarlierData
@@ -21,7 +22,6 @@ from orchestrator.core.model.finding import Finding
 from orchestrator.core.model.outcome import Output
 from orchestrator.core.replay.copies import CopyOffer
 from orchestrator.core.replay.forecast import snapshot_time_s
-from orchestrator.core.replay.rollbacks import Rollback
 from orchestrator.core.runs.exclusions import Exclusion, find_exclusions
 from orchestrator.core.runs.past import PastRun
 from orchestrator.core.settings.upgrade import Versions

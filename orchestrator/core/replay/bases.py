@@ -10,8 +10,8 @@ import math
 from collections.abc import Iterable, Sequence
 
 from orchestrator.core.backups.catalog import BackupMetadata, StoredBackup, newest_good_backup
+from orchestrator.core.backups.rollbacks import Rollback, rollback_of
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, Point
-from orchestrator.core.replay.rollbacks import Rollback, rollback_of
 from orchestrator.errors import NextStep
 
 

@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 import pytest
 
 from orchestrator.core.backups.catalog import StoredBackup, describe_backup
+from orchestrator.core.backups.rollbacks import Rollback, read_data_swap, rollbacks_among, without_rolled_back
 from orchestrator.core.checks.backup_metadata import check_changes_since_backup
 from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtEnd, AtRevision, AtTime, BeforeDeletion
-from orchestrator.core.replay.rollbacks import Rollback, read_data_swap, rollbacks_among, without_rolled_back
 from orchestrator.core.text import format_utc
 from orchestrator.errors import suggest_command
 from tests.support.builders import inventory, masters, snapshot_facts

@@ -1,13 +1,13 @@
-"""Query the masters for the rollbacks that `core.replay.rollbacks` describes."""
+"""Query the masters for the rollbacks that `core.backups.rollbacks` describes."""
 
 import asyncio
 from collections.abc import Collection, Mapping
 
 from orchestrator.app.session.cluster import Cluster
+from orchestrator.core.backups.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.fact_blocks import parse_facts
-lazy from orchestrator.core.replay.rollbacks import REPLACING_STEPS, DataSwap, Rollback, read_data_swap, rollbacks_among
 
 
 async def find_rollbacks(cluster: Cluster, facts_by_host: Mapping[str, HostFacts]) -> tuple[Rollback, ...]:
