@@ -16,6 +16,7 @@ running_kubelet() {
 kubelet_flags() { # Prints each flag that has a value on its own line.
     echo "$settings" | grep -oE -e "--[a-z-]+(=| [^- \"';])[^ \"';]*"
 }
+# shellcheck disable=SC2034 # a script may need only some of the flags
 read_kubelet_flags() { # Sets a variable to the last value of each flag. A value that refers to a variable is unknown.
     kubelet_config='' drop_ins='' kubeconfig='' node_name='' runtime_kind='' endpoint='' pod_path='' gc_percent=''
     bootstrap_kubeconfig='' root_dir=/var/lib/kubelet
