@@ -35,7 +35,8 @@ COMMANDS = (
     "recover --snapshot {} -n shop",
     "recover --snapshot {} -n shop --kubeconfig none",
 )
-LOCAL_FORMS = ("a.db", "a.db.gz", "a.db.gz.age", "backups/", "data", "data/", "kubespray", "kubespray/")
+BACKUP_DIRECTORIES = ("backups/", "kubespray", "kubespray/")
+LOCAL_FORMS = ("a.db", "a.db.gz", "a.db.gz.age", "data", "data/", *BACKUP_DIRECTORIES)
 HOST_FORMS = ("master-1:{}/a.db.gz", "master-1:{}/kubespray/", "latest")
 
 
@@ -86,7 +87,7 @@ def test_every_command_gets_the_snapshot(form, tmp_path, monkeypatch, capsys):
         printed = capsys.readouterr().err
         assert "error: got it: True" in printed, command
         # Among several backups, a replay skips those whose data the masters have rolled back.
-        chooses_base = "--at" in command and Path(form).is_dir()
+        chooses_base = "--at" in command and form in BACKUP_DIRECTORIES
         assert ("connecting" in printed) == (form in HOST_FORMS or chooses_base), command
 
 
