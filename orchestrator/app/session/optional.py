@@ -17,6 +17,8 @@ from orchestrator.reasons import reason_for
 
 _WATCHDOG_SIGNAL = signal.SIGURG
 """Nothing else uses this signal."""
+_SHORTEST_GRACE_S = 0.5
+"""The watchdog may strike between a process's start and its cleanup, so asyncio must get to cancel the work first."""
 _is_overdue: ContextVar[threading.Event | None] = ContextVar("is_overdue", default=None)
 
 
@@ -29,7 +31,7 @@ class Unavailable:
 
 async def optional[Result](work: Awaitable[Result], limit_s: float) -> Result | Unavailable:
     try:
-        with _watchdog(limit_s * 1.1):
+        with _watchdog(limit_s + max(limit_s / 10, _SHORTEST_GRACE_S)):
             async with asyncio.timeout(limit_s):
                 return await work
     except TimeoutError:
