@@ -71,7 +71,8 @@ def test_demo_runs_without_namespaces_in_a_path_with_a_space(directory: Path) ->
             visitor.run(command)
         visitor.leave()
     until_check = output.rpartition("$ orchestrator check")[0]
-    assert f"$ {next_command(until_check)}" in output  # the demo has typed the last restore's suggestion itself
+    unwrapped = re.sub(r" *\\\n *", " ", output)
+    assert f"$ {next_command(until_check)}" in unwrapped  # the demo has typed the last restore's suggestion itself
     assert len(re.findall(r"master-\d: 500 of 500 ConfigMaps as in the backup, 0 others", output)) == 3
     assert len(re.findall(r"master-\d: 700 of 700 ConfigMaps as before the disaster, 0 others", output)) == 3
     changes = output.partition("$ orchestrator changes")[2].partition("Disaster")[0]
