@@ -313,12 +313,13 @@ def _newest_by_time(
     if newest is None:
         reasons = "".join(f"; {backup.file}: {backup.fault}" for backup in faulty[:3])
         raise UsageError(f"no good backup of {cluster} in {location}{reasons}", list_command)
-    if unreadable := next((backup for backup in faulty if backup.metadata_error or backup.is_offline), None):
-        raise RefusedError(
-            f"{unreadable.file} in {location} is newer than {newest.file}, but {unreadable.fault}; "
-            "specify which file to use",
-            list_command,
-        )
+    for backup in faulty:
+        if backup.metadata_error or backup.is_offline:
+            raise RefusedError(
+                f"{backup.file} in {location} is newer than {newest.file}, but {backup.fault}; "
+                "specify which file to use",
+                list_command,
+            )
     if newest.taken_at_s > now_s + MAX_CLOCK_AHEAD_S:
         raise RefusedError(
             f"{newest.file} in {location} is dated in the future: correct this machine's clock, or move that backup",

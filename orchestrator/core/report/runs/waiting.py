@@ -37,7 +37,9 @@ def required_health_error(
 ) -> UnhealthyError | None:
     """Return the error of `--require-healthy`. `resume` is suggested only if there is something to mend first."""
     error = unhealthy_error(health, kubectl)
-    if error and health and (tasks := tuple(_tasks(plan, health, kubectl))):
+    if error is None or health is None:
+        return error
+    if tasks := tuple(_tasks(plan, health, kubectl)):
         error.tasks = _with_ending(tasks, kubectl)
         error.next_step = suggest_command("resume", plan.run, require_healthy=True)
     return error
