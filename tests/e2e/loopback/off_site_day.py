@@ -15,11 +15,11 @@ import uuid
 from pathlib import Path
 
 from harness.kubernetes_objects import object_bytes
+from harness.s3 import serving_this_process
 from orchestrator.core.backups.wal_pieces import parse_piece
 from orchestrator.core.text import format_utc
 from tests.e2e.manual_restores.layouts import as_kubeadm, speed_up_standins
 from tests.support.age_keys import make_age_key
-from tests.support.s3 import serving_this_process
 from tools.demo import laptop
 from tools.demo.cluster import Cluster, hosts
 from tools.demo.hosts import NamespaceSite, host_path

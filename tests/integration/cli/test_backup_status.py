@@ -10,6 +10,7 @@ from pathlib import Path
 import yaml
 
 from harness.ports import free_ports
+from harness.s3 import serving_this_process
 from orchestrator.app.backups.copy_status import show_copy_status
 from orchestrator.app.backups.listing import list_backups
 from orchestrator.app.backups.status import StatusRequest
@@ -17,7 +18,6 @@ from orchestrator.app.session.session import Session
 from orchestrator.core.backups.wal_archive import merge_coverages
 from tests.integration.cli.command import run_forked
 from tests.integration.templates.scheduled import write_backup
-from tests.support.s3 import serving_this_process
 
 
 def run_without_hosts(tmp_path: Path, *words: str) -> subprocess.CompletedProcess[str]:

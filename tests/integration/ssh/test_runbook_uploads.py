@@ -8,12 +8,13 @@ from pathlib import Path
 
 import pytest
 
+from harness import s3
 from harness.sshd import login_name
 from orchestrator.adapters.stores.age import encrypt_bytes, read_recipients
 from orchestrator.app.restore.runbook import write_runbook
 from orchestrator.app.session.session import Session
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from tests.support import builders, s3
+from tests.support import builders
 from tests.support.age_keys import CORPUS, make_age_key
 
 SNAPSHOT = CORPUS.read_bytes()

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.s3 import serving_this_process
 from harness.sshd import login_name
 from harness.wal import (
     BASE_INDEX,
@@ -36,7 +37,6 @@ from orchestrator.core.replay.replay import Replay
 from orchestrator.core.replay.sources import WalPlace, WalSource, archive_sources, list_segments
 from orchestrator.core.settings.upgrade import Versions
 from orchestrator.errors import RefusedError
-from tests.support.s3 import serving_this_process
 
 DAY_S = 86400
 BACKUP = "prod-20300131t140000z.db"

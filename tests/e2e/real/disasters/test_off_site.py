@@ -20,9 +20,9 @@ from harness.real.cluster import RealCluster
 from harness.real.hosts import log_progress
 from harness.real.kubeadm import point_endpoint
 from harness.real.scene import Scene, configmap
+from harness.s3 import S3, serving
 from tests.e2e.real.reinstall import assert_all_masters_vote, boot_empty, destroy, trust_host_key, with_masters
 from tests.support.age_keys import make_age_key
-from tests.support.s3 import S3, serving
 
 NEW_MASTERS = (Host("alder", 31), Host("birch", 32), Host("cedar", 33))
 COPY = "s3://bucket/prod-1/"

@@ -13,6 +13,7 @@ from unittest.mock import AsyncMock, patch
 import pytest
 
 from harness.ports import free_ports
+from harness.s3 import CHUNK_BYTES, S3, Link, serving
 from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.screen.reporters import QuietReporter
 from orchestrator.adapters.stores import objects
@@ -29,7 +30,6 @@ from orchestrator.distros import KUBLR
 from orchestrator.errors import LoginError, OrchestratorError
 from orchestrator.ports import Connections
 from tests.support import builders
-from tests.support.s3 import CHUNK_BYTES, S3, Link, serving
 
 CONTENT = random.Random(0).randbytes(16 * CHUNK_BYTES)
 LONG_TIMEOUTS = StoreTimeouts(pause_s=0.001)

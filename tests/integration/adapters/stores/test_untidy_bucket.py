@@ -9,6 +9,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from harness.s3 import serving_this_process
 from orchestrator.adapters.stores.object_client import StoreTimeouts
 from orchestrator.adapters.stores.objects import ObjectStoreFiles
 from orchestrator.adapters.stores.wal_copy import list_wal_copy
@@ -26,7 +27,6 @@ from orchestrator.core.replay.bases import BaseChoice
 from orchestrator.core.replay.point import AtTime
 from orchestrator.core.text import format_utc
 from orchestrator.errors import LoginError, OrchestratorError, RefusedError, UsageError
-from tests.support.s3 import serving_this_process
 
 PROD = ObjectStoreLocation("s3", "b", "prod")
 FIRST_S = 1_700_000_000

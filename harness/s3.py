@@ -1,4 +1,4 @@
-"""An S3 server on loopback whose link can be slow, stall or be cut."""
+"""A stand-in for S3 on loopback whose link can be slow, stall or be cut."""
 
 import base64
 import hashlib
@@ -11,7 +11,9 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from email.message import Message
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from socket import socket
 from threading import Event, Thread
+from typing import Any
 from unittest.mock import patch
 from urllib.parse import parse_qs, unquote, urlsplit
 from xml.sax.saxutils import escape
@@ -56,7 +58,7 @@ class S3(ThreadingHTTPServer):
         self.latency_s = 0.0
         self.tls: ssl.SSLContext | None = None
 
-    def get_request(self):
+    def get_request(self) -> tuple[socket, Any]:
         connection, address = super().get_request()
         return self.tls.wrap_socket(connection, server_side=True) if self.tls else connection, address
 
