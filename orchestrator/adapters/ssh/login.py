@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import asyncssh
+from asyncssh.packet import PacketDecodeError, SSHPacket
 
 from orchestrator.adapters.liveness import LoginStage
-from orchestrator.adapters.ssh.algorithms import describe_mismatch
 from orchestrator.adapters.ssh.arguments import connect_arguments
 from orchestrator.adapters.ssh.dialogue import LoginDialogue
 from orchestrator.adapters.ssh.errors import NoGreetingError, SshError
@@ -20,10 +20,23 @@ from orchestrator.adapters.ssh.ping import ping
 from orchestrator.adapters.ssh.proxy import ProxyProcess
 from orchestrator.adapters.ssh.route import Endpoint
 from orchestrator.core.model.outcome import Failure
+from orchestrator.core.text import printable
 from orchestrator.reasons import CONNECTION_LOST, reason_for
 
 Opened = tuple[asyncssh.SSHClientConnection, ProxyProcess | None]
 _HANG_UPS = (asyncssh.KeyExchangeFailed, asyncssh.ConnectionLost, ConnectionResetError, BrokenPipeError)
+_NAME_LISTS = (
+    ("key exchange", "KexAlgorithms"),
+    ("host key", "HostKeyAlgorithms"),
+    ("encryption", "Ciphers"),
+    ("encryption", "Ciphers"),
+    ("MAC", "MACs"),
+    ("MAC", "MACs"),
+)
+"""The lists of an offer (RFC 4253, 7.1), with their OpenSSH options. Each direction has its own ciphers and MACs."""
+_HEADER_BYTES = 17  # the message's number and a cookie
+_EXTENSION_MARKERS = ("ext-info-", "kex-strict-")
+_CIPHERS_WITHOUT_MAC = ("-gcm@openssh.com", "-poly1305@openssh.com")
 
 
 async def log_in(
@@ -129,8 +142,8 @@ def _classify_login_error(error: Exception, check: HostKeyCheck) -> tuple[Failur
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         return Failure.HOST_KEY, check.untrusted_key_message()
     if isinstance(error, asyncssh.KeyExchangeFailed) and "host key" in text:
-        return Failure.HOST_KEY, describe_mismatch(check.connection) or check.untrusted_key_message()
-    if isinstance(error, _HANG_UPS) and (mismatch := describe_mismatch(check.connection)):
+        return Failure.HOST_KEY, _describe_mismatch(check.connection) or check.untrusted_key_message()
+    if isinstance(error, _HANG_UPS) and (mismatch := _describe_mismatch(check.connection)):
         return Failure.HOST_KEY, mismatch  # the host cannot prove its key, and no retry or other login helps
     if isinstance(error, asyncssh.PermissionDenied | asyncssh.KeyImportError | asyncssh.KeyEncryptionError):
         return Failure.LOGIN, f"login refused: {text.partition(' on host ')[0]}"
@@ -172,3 +185,38 @@ def _key_problem_hint(endpoint: Endpoint) -> str:
         except OSError:
             continue
     return ""
+
+
+def _describe_mismatch(connection: asyncssh.SSHClientConnection | None) -> str | None:
+    """Return which kind of algorithm is not shared, or None if all are, or if the host has made no offer.
+
+    asyncssh's error does not tell: sshd hangs up right after its offer, and asyncssh reports whichever it handles
+    first. So the two offers are compared here.
+    """
+    try:  # asyncssh has no public way to read the offers
+        our_offer = _parse_offer(getattr(connection, "_client_kexinit", b""))
+        their_offer = _parse_offer(getattr(connection, "_server_kexinit", b""))
+    except PacketDecodeError:
+        return None
+    needs_mac = False
+    for (kind, option), ours, theirs in zip(_NAME_LISTS, our_offer, their_offer, strict=True):
+        if kind == "MAC" and not needs_mac:
+            break
+        chosen = next((name for name in ours if name in theirs), None)
+        if chosen is None:
+            return (
+                f"no {kind} algorithm is shared: the host offers {printable(', '.join(theirs)) or 'none'}; "
+                f"extend {option} in your ssh_config"
+            )
+        if kind == "encryption" and not chosen.endswith(_CIPHERS_WITHOUT_MAC):
+            needs_mac = True
+    return None
+
+
+def _parse_offer(payload: bytes) -> list[list[str]]:
+    packet = SSHPacket(payload[_HEADER_BYTES:])
+    offer = []
+    for _ in _NAME_LISTS:
+        names = [name.decode("ascii", "replace") for name in packet.get_namelist()]
+        offer.append([name for name in names if not name.startswith(_EXTENSION_MARKERS)])
+    return offer

@@ -1,11 +1,11 @@
 """The `backup schedule` command, which installs backup timers on the masters."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from orchestrator.adapters.templates import read_templates
-from orchestrator.app.backups.first_run import run_first_jobs
+from orchestrator.app.backups.status import observe_backups
 from orchestrator.app.runs.execute import run_plan
 from orchestrator.app.session import refusals
 from orchestrator.app.session.checking import find_lasting_blockers
@@ -16,7 +16,7 @@ from orchestrator.app.session.plan_header import assemble_plan, no_outage_estima
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.catalog import query_schedules
 from orchestrator.core.backups.cluster_schedule import installed_settings
-from orchestrator.core.backups.first_jobs import choose_first_jobs
+from orchestrator.core.backups.first_jobs import JobResult, choose_first_jobs, evaluate_job, newest_files
 from orchestrator.core.backups.schedule_losses import check_omissions, refuse_unsafe_upload, suggest_keeping
 from orchestrator.core.backups.schedule_room import (
     BackupDisk,
@@ -31,6 +31,7 @@ from orchestrator.core.backups.schedules import (
     backup_directory,
     backup_offsets,
     diff_schedule_files,
+    job_unit,
     on_failure_unit,
     render_schedule_files,
     scheduled_hosts,
@@ -42,8 +43,10 @@ from orchestrator.core.checks import blockers
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.inventory.values import is_host_path
+from orchestrator.core.model.call import Script
 from orchestrator.core.model.finding import Finding, apply_overrides
 from orchestrator.core.model.plan import PlanKind
+from orchestrator.core.monitor.state import BackupState
 from orchestrator.core.plans.schedule import SchedulePlanner
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.report.backups.results import ScheduleChange
@@ -59,6 +62,7 @@ from orchestrator.core.text import (
     pluralize,
     printable,
 )
+from orchestrator.core.timeouts import SCHEDULED_BACKUP_S
 from orchestrator.distros.host_files import config_paths
 from orchestrator.distros.rebuild.mounts import evaluate_mounts
 from orchestrator.engine.observe import Observation
@@ -70,6 +74,13 @@ from orchestrator.errors import (
 )
 
 _Schedules = Mapping[str, MasterSchedule]
+_JOB_ACTIVITIES = {
+    "backup": "taking a backup",
+    "verify": "test-restoring the backup",
+    "wal": "archiving the WAL",
+    "secrets": "saving the certificates and keys",
+    "upload": "uploading the newest files",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +120,7 @@ async def schedule_backups(request: ScheduleRequest, session: Session) -> Comple
         await confirm_name(cluster.inventory.cluster, session.confirm)
     installation = await run_plan(cluster, change.plan)
     if settings and change.first_jobs:
-        return await run_first_jobs(cluster, installation, change.first_jobs, settings.directory)
+        return await _run_first_jobs(cluster, installation, change.first_jobs, settings.directory)
     return installation
 
 
@@ -284,3 +295,51 @@ async def _require_ready_hosts(cluster: Cluster, names: list[str], settings: Sch
         raise RefusedError("\n  ".join(lines))
     mount_points = {name: output.text.strip() for name, output in zip(names, outputs, strict=True)}
     return {name: path for name, path in mount_points.items() if is_host_path(path)}
+
+
+async def _run_first_jobs(
+    cluster: Cluster, installation: CompletedRun, jobs_by_host: Mapping[str, Sequence[str]], directory: str
+) -> FirstRun:
+    """Run the jobs of a new schedule once, as their timers would."""
+    state = await observe_backups(cluster)
+    ready = [host for host in jobs_by_host if _can_run(state, host)]
+    results = await asyncio.gather(*(_run_on_host(cluster, host, jobs_by_host[host], directory) for host in ready))
+    postponed = tuple(host for host in jobs_by_host if host not in ready)
+    return FirstRun(installation, tuple(result for of_host in results for result in of_host), postponed)
+
+
+def _can_run(state: BackupState, host: str) -> bool:
+    if host in state.scheduled:
+        return host in state.with_data
+    return bool(state.with_data)
+
+
+async def _run_on_host(cluster: Cluster, host: str, jobs: Sequence[str], directory: str) -> list[JobResult]:
+    name = cluster.inventory.cluster
+    results: list[JobResult] = []
+    schedule = MasterSchedule(host, {})
+    for job in jobs:
+        unit = job_unit(job, name)
+        script = query_script("backup/run_job.sh", {"unit": unit}, timeout_s=SCHEDULED_BACKUP_S)
+        if job == "upload":
+            names = newest_files(results, schedule)
+            if not names:  # the job that was to make them has failed
+                break
+            script = _upload_script(unit, directory, f"{name}.{host}", names)
+        cluster.reporter.note(f"{_JOB_ACTIVITIES[job]} on {host}")
+        output = await cluster.query(host, script)
+        schedules, unread = await query_schedules(cluster, [host])
+        if output.failure or host not in schedules:
+            what = f"its outcome is unknown: {unread.get(host) or output.reason}"
+            return [*results, JobResult(host=host, job=job, is_good=False, what=what)]
+        schedule = schedules[host]
+        result = evaluate_job(job, unit, output.exit_code == 0, schedule)
+        results.append(result)
+        if job == "backup" and not result.is_good:  # the other jobs would fail for the same reason
+            break
+    return results
+
+
+def _upload_script(unit: str, directory: str, uploader: str, names: tuple[str, ...]) -> Script:
+    values = {"unit": unit, "folder": directory, "uploader": uploader}
+    return query_script("backup/await_upload.sh", {**values, "names": names}, timeout_s=SCHEDULED_BACKUP_S)

@@ -4,7 +4,6 @@ import asyncio
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from orchestrator.app.check.schedule import advise_on_schedule
 from orchestrator.app.diagnosis.gather import (
     ListStore,
     examine_and_compare,
@@ -27,6 +26,7 @@ from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_directories, query_schedules
+from orchestrator.core.backups.cluster_schedule import find_missing_schedule
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.checks.origin import is_of_these_masters
 from orchestrator.core.checks.snapshot import check_replay_is_confirmed
@@ -135,7 +135,7 @@ async def check_cluster(request: CheckRequest, session: Session) -> CheckResult:
         else:
             diagnosis = replace(diagnosis, evidence=evidence)
     diagnosis = replace(diagnosis, next_step=diagnosis.next_step or suggest_new_host_key(observation.unreachable))
-    diagnosis, schedule_findings = await advise_on_schedule(cluster, observations, diagnosis)
+    diagnosis, schedule_findings = await _advise_on_schedule(cluster, observations, diagnosis)
     findings += schedule_findings
     return CheckResult(
         (*cause_findings(diagnosis.state), *sort_findings(findings)),
@@ -187,3 +187,27 @@ def _failure(
     if refusal := blocker_error(diagnosis):
         return refusal
     return health_error(diagnosis) if request.require_healthy else None
+
+
+async def _advise_on_schedule(
+    cluster: Cluster, observations: Observations, diagnosis: Diagnosis
+) -> tuple[Diagnosis, tuple[Finding, ...]]:
+    """Add the command that installs a missing schedule, once etcd needs no repair. Another fault keeps `next:`."""
+    is_etcd_whole = len(diagnosis.state.serving) == len(cluster.inventory.masters)
+    if not is_etcd_whole or diagnosis.verdict.chooses_data:
+        return diagnosis, ()
+    schedules = observations.schedules
+    if schedules is None:
+        answer = await optional(query_schedules(cluster), reading_s(0))
+        if isinstance(answer, Unavailable):
+            cluster.reporter.note(f"the backup schedules were not read: {answer.reason}")
+            return diagnosis, ()
+        schedules, _ = answer
+    missing = find_missing_schedule(cluster.inventory, schedules)
+    if missing is None:
+        return diagnosis, ()
+    if diagnosis.verdict.follow_up in (FollowUp.BACK_UP, FollowUp.SHOW_SCHEDULE):
+        diagnosis = replace(diagnosis, next_step=missing.step)
+    else:
+        diagnosis = replace(diagnosis, choices=(*diagnosis.choices, ("to install the backup schedule", missing.step)))
+    return diagnosis, (missing.finding,)

@@ -1,7 +1,7 @@
 """The `snapshot ls` and `snapshot get` commands."""
 
 import json
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -9,21 +9,23 @@ from orchestrator.adapters.config.yaml_writer import write_yaml
 from orchestrator.adapters.screen.layout import print_pairs
 from orchestrator.adapters.screen.reporters import stderr_console
 from orchestrator.app.objects import reading
-from orchestrator.app.objects.for_apply import Gaps, find_gaps
 from orchestrator.app.objects.reading import SnapshotObject
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
+from orchestrator.core.objects.export_gaps import absent_claims, lost_references
+from orchestrator.core.objects.resource_names import kubectl_name
 from orchestrator.core.option_values import OUTPUT_FORMATS
 from orchestrator.core.report.objects.contents import ObjectCounts, ObjectList, unknown_field_comments
 from orchestrator.core.report.output import Export
 from orchestrator.core.report.replay import replay_lines
-from orchestrator.core.text import one_per_line, pluralize, truncate_list
+from orchestrator.core.text import join_names, one_per_line, pluralize, truncate_list
 from orchestrator.errors import RefusedError, UsageError, suggest_command
 from orchestrator.kubernetes.fields import encryption_key_name
-from orchestrator.kubernetes.store import StoredObject
+from orchestrator.kubernetes.registry import ObjectKey
+from orchestrator.kubernetes.store import ObjectStore, StoredObject
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +86,7 @@ async def get_objects(request: GetRequest, session: Session) -> Export:
         if not request.for_apply:
             return _export(decoded, Gaps(), request.output_format, session)
         objects = list(decoded)
-        gaps = find_gaps(objects, store, damage, session.warn)
+        gaps = _find_gaps(objects, store, damage, session.warn)
         prepared = reading.prepare_for_apply(objects, store, keys.known, is_named=bool(queries[0].name))
         return _export(list(prepared), gaps, request.output_format, session)
 
@@ -152,3 +154,46 @@ def _json_list(texts: list[str]) -> str:
         indented = ",\n".join(texts).replace("\n", "\n    ")  # JSON has no line break inside a string
         items = f"[\n    {indented}\n  ]"
     return f'{{\n  "apiVersion": "v1",\n  "items": {items},\n  "kind": "List"\n}}\n'
+
+
+@dataclass(frozen=True, slots=True)
+class Gaps:
+    """The objects that are unsafe to apply, and the lines of the error.
+
+    They are left out, because a pipe into `kubectl` ignores the exit code.
+    """
+
+    held_back: frozenset[ObjectKey] = frozenset()
+    problems: tuple[str, ...] = ()
+
+
+def _find_gaps(
+    objects: Sequence[SnapshotObject], store: ObjectStore, damage: str | None, warn: Callable[[str], None]
+) -> Gaps:
+    """Hold back a StatefulSet whose PVC cannot be read, or may have been on a damaged page.
+
+    A PVC that the operator has not selected may well exist in the cluster, so that is only a warning.
+    """
+    values = {entry.key: entry.value for entry in objects if not entry.fault}
+    unreadable = {entry.key for entry in objects if entry.fault}
+    absent = absent_claims(values, values)
+    if not (absent or damage):
+        return Gaps()
+    stored = store.object_keys()
+    problems = []
+    if damage:
+        problems.append(f"the file is damaged, so objects may be missing, outdated or altered: {damage}")
+    held_back = set()
+    for key, claims in absent.items():
+        may_be_lost = unreadable | (set(claims) - stored) if damage else unreadable
+        lost = [claim.name for claim in claims if claim in may_be_lost]
+        unselected = [claim.name for claim in claims if claim in stored]
+        if lost:
+            held_back.add(key)
+            reason = f"without the PVC {join_names(lost)}, it would start on an empty volume"
+            problems.append(f"{kubectl_name(key)} was left out: {reason}")
+        elif unselected:
+            warn(f"{kubectl_name(key)} will start on an empty volume, unless the PVC {join_names(unselected)} exists")
+    if damage:
+        problems += [f"{kubectl_name(key)} is referenced, but missing" for key in lost_references(values, stored)]
+    return Gaps(frozenset(held_back), tuple(problems))

@@ -3,11 +3,11 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from orchestrator.adapters.objects.kubernetes_schema import read_schema
+from orchestrator.adapters.stores.age import require_identity
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
-from orchestrator.app.objects.earlier_backups import Backup, BackupSearch, read_backup
 from orchestrator.app.objects.wal_ancestors import with_ancestors
 from orchestrator.app.replay.changes import WalWrites, infer_writes
 from orchestrator.app.replay.kinds import CRD_DIRECTORY, definitions_in
@@ -16,20 +16,27 @@ from orchestrator.app.replay.without_backup import take_present_snapshot
 from orchestrator.app.session.encryption_keys import KeySource
 from orchestrator.app.session.session import Session
 from orchestrator.app.session.terminal import interruptible
-from orchestrator.app.snapshots import SnapshotRequest
+from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
 from orchestrator.app.sources.catalog import list_good_backups
+from orchestrator.core.backups.catalog import StoredBackup
+from orchestrator.core.backups.locations import LatestScheduled, Location
 from orchestrator.core.changes.actions import ActionFinder
 from orchestrator.core.changes.changes import ChangeFilter, key_filter
-from orchestrator.core.changes.earlier import EarlierValues, are_different_clusters
+from orchestrator.core.changes.earlier import EarlierValues, are_different_clusters, backups_for
 from orchestrator.core.changes.edits import Edit, ObjectReader, find_edits
-from orchestrator.core.changes.reconstruction import LOST_VALUE, Past, Value, logged_values, values_at
+from orchestrator.core.changes.inference import LoggedWrite
+from orchestrator.core.changes.reconstruction import LOST_VALUE, Past, Value, logged_values, snapshot_time_s, values_at
 from orchestrator.core.changes.window import Window
 from orchestrator.core.objects.resource_names import UnknownKindError, resolve_kinds
 from orchestrator.core.replay.timeline import find_resource
+from orchestrator.core.text import format_utc
 from orchestrator.errors import OrchestratorError
 from orchestrator.etcd.snapshot import ParsedSnapshot
 from orchestrator.kubernetes.fields import encryption_key_name
 from orchestrator.kubernetes.registry import BUILT_IN_RESOURCES, parse_key
+
+_MAX_BACKUP_ATTEMPTS = 5
+"""Each attempt copies a backup to the laptop. Two are enough, unless backups are damaged or wrongly dated."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,7 +80,7 @@ class ChangeLog:
         window: Window | None = None,
     ) -> ChangeLog:
         choices = await list_good_backups(request.backup.location, session) if request.backup else None
-        named = await read_backup(request.backup, session) if request.backup and not choices else None
+        named = await _read_backup(request.backup, session) if request.backup and not choices else None
         address = str(next(iter(choices or ()), request.backup.typed)) if request.backup else ""
         cluster = None if request.wal_directories else await session.cluster(needs=())
         wal = await open_wal(request.wal_directories, request.identity, session, cluster, address)
@@ -135,7 +142,7 @@ class ChangeLog:
     async def any_snapshot(self) -> ParsedSnapshot | None:
         """Return a snapshot for the objects that the WAL does not write, such as old CRDs."""
         if not self.snapshots and self._request.backup:
-            self._add_backup(await read_backup(self._request.backup, self.session))
+            self._add_backup(await _read_backup(self._request.backup, self.session))
         return self.present or self.backup
 
     async def values_at(self, revision: int) -> dict[bytes, Value]:
@@ -200,3 +207,73 @@ class ChangeLog:
 
 async def take_present(session: Session) -> ParsedSnapshot:
     return open_snapshot(await take_present_snapshot(await session.cluster(needs=()), session.new_spool()))
+
+
+class Backup(NamedTuple):
+    """``origin`` describes the file and its date."""
+
+    snapshot: ParsedSnapshot
+    origin: str
+
+
+async def _read_backup(request: SnapshotRequest, session: Session, taken_at_s: float | None = None) -> Backup:
+    source = await load_snapshot(request, session)
+    snapshot = open_snapshot(source.path, allow_unhashed=True)
+    time_s = taken_at_s or snapshot_time_s(snapshot)
+    moment = format_utc(int(time_s)) if time_s else f"revision {snapshot.facts.revision}"
+    return Backup(snapshot, f"{source.address}, taken at {moment}")
+
+
+@dataclass(slots=True)
+class BackupSearch:
+    """A search among ``choices`` or, if that is None, the scheduled backups. Errors are added to ``notes``."""
+
+    session: Session
+    identity: Path | None
+    choices: dict[Location, StoredBackup] | None
+    notes: list[str]
+    _revisions: dict[str, int] = field(default_factory=dict)
+    _attempts: int = 0
+    _last: Location | None = None
+
+    async def read_next(self, writes: Iterable[LoggedWrite]) -> Backup | None:
+        """Return an unread backup for the first of these writes that a backup covers."""
+        choices = await self._list()
+        for write in writes:
+            while self._attempts < _MAX_BACKUP_ATTEMPTS and (location := self._choose(write, choices)):
+                self._attempts += 1
+                stored = choices[location]
+                try:
+                    if stored.file.endswith(".age"):  # before the download
+                        require_identity(self.identity, str(location))
+                    request = SnapshotRequest(location, self.identity)
+                    backup = await _read_backup(request, self.session, stored.taken_at_s)
+                except OrchestratorError as error:
+                    self.notes.append(f"could not read a backup: {error.message}")
+                    del choices[location]
+                else:
+                    self._revisions[stored.name] = backup.snapshot.facts.revision
+                    self._last = location
+                    return backup
+        return None
+
+    def drop_last(self) -> None:
+        """Forget the last backup that was read, because its revision is not comparable with the WAL's revisions."""
+        if self.choices and self._last:
+            del self.choices[self._last]
+
+    def _choose(self, write: LoggedWrite, choices: dict[Location, StoredBackup]) -> Location | None:
+        for backup in backups_for(write, choices.values(), self._revisions):
+            if backup.name not in self._revisions:
+                return next(location for location, stored in choices.items() if stored is backup)
+        return None
+
+    async def _list(self) -> dict[Location, StoredBackup]:
+        if self.choices is None:
+            self.choices = {}
+            try:
+                if self.session.has_inventory:
+                    self.choices = await list_good_backups(LatestScheduled(), self.session)
+            except OrchestratorError as error:
+                self.notes.append(f"could not read the scheduled backups: {error.message}")
+        return self.choices

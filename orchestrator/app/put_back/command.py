@@ -1,12 +1,13 @@
 """The `put-back` command, which restores the masters' files from an archive of `backup --with-secrets`."""
 
+import os
+import posixpath
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import replace
 from dataclasses import dataclass
 from pathlib import Path
 
 from orchestrator.app.diagnosis.gather import diagnose_control_plane
-from orchestrator.app.put_back.both_keys import merging_tasks
 from orchestrator.app.put_back.bundles import BundleRun
 from orchestrator.app.put_back.choice import ChosenFiles, DamagedCluster
 from orchestrator.app.put_back.fit import Fit, check_replaced_files
@@ -22,12 +23,18 @@ from orchestrator.app.session.confirm import confirm_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.archives import Archive
+from orchestrator.app.sources.archives import Archive, split_address
+from orchestrator.core.backups.archive_choice import ALL_HOSTS, parse_archive_names
+from orchestrator.core.backups.extraction import suggest_extraction
 from orchestrator.core.backups.file_tree import FileTree
+from orchestrator.core.backups.locations import IDENTITY_FILE_VARIABLE, Location, parse_location
 from orchestrator.core.checks import blockers
 from orchestrator.core.checks.key_trial import key_blockers
+from orchestrator.core.diagnosis.observations.symptoms import Symptoms
 from orchestrator.core.diagnosis.state import ServiceKind
-from orchestrator.core.inventory.host_commands import suggest_on_host
+from orchestrator.core.diagnosis.subject import Subject
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.inventory.host_commands import edit_command, suggest_on_host, suggest_on_hosts
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, apply_overrides, warn
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -36,7 +43,7 @@ from orchestrator.core.plans.put_back_files import Reason, in_writing_order
 from orchestrator.core.report.put_back import PutBackPlan
 from orchestrator.core.report.runs.result import CompletedRun
 from orchestrator.core.text import format_utc, join_names, printable, shell_line
-from orchestrator.errors import RefusedError, suggest_command, suggest_retry, suggest_variant
+from orchestrator.errors import KEY_FILE, RefusedError, Task, suggest_command, suggest_retry, suggest_variant
 
 _VETOES = {
     Reason.PEER_DIFFERS: ("the archive's {paths} is not what {detail} uses", "copy it from {detail}"),
@@ -209,7 +216,7 @@ def _refusal(
     blocked = {finding.host for finding in key_blockers(findings)}
     hosts = [host for host in paths if host in blocked and damaged.facts_by_host[host].api.encryption in paths[host]]
     if hosts:
-        refusal.tasks = tuple(merging_tasks(archive, hosts, damaged, identity))
+        refusal.tasks = tuple(_merging_tasks(archive, hosts, damaged, identity))
         refusal.next_step = suggest_command("check", without=None)
     return refusal
 
@@ -243,3 +250,36 @@ def _assemble(archive: Archive, changes: Mapping[str, HostFileSet], damaged: Dam
     estimate = replace(no_outage_estimate(10), upload_bytes=upload_bytes)
     plan = assemble_plan(cluster, PlanKind.PUT_BACK, run, damaged.facts_by_host, phases, estimate)
     return replace(plan, snapshot_path=archive.address, inventory_path=cluster.inventory_path)
+
+
+def _merging_tasks(
+    archive: Archive, hosts: Sequence[str], damaged: DamagedCluster, identity: Path | None
+) -> Iterator[Task]:
+    """Yield the way on if objects are stored with both the current encryption key and the archive's.
+
+    ``hosts`` would lose a key if they got the archive's encryption configuration.
+    """
+    inventory = damaged.cluster.inventory
+    first = hosts[0]
+    path = damaged.facts_by_host[first].api.encryption
+    member = first + FileTree(archive.files[first]).resolve(path)
+    key = str(identity or os.environ.get(IDENTITY_FILE_VARIABLE) or KEY_FILE)
+    extraction = suggest_extraction(_location_of(first, archive), member, key, inventory)
+    yield Task(f"Copy the archive's {path} into a private file, whose name this prints:", extraction)
+    for host in hosts:
+        facts = damaged.facts_by_host[host]
+        server = Subject(ControlPlaneComponent.API_SERVER, inventory.host(host), facts, Symptoms())
+        commands = [edit_command([facts.api.encryption]), *server.restart("", "").commands]
+        text = f"Add that file's keys to the current ones on {host}. This then restarts its API server:"
+        yield Task(text, suggest_on_hosts({host: commands}, inventory))
+    yield Task("Delete the private file, and check again:")
+
+
+def _location_of(host: str, archive: Archive) -> Location:
+    """Return the part of a joint address that has the host's files. As in `combine_archives`, the last one wins."""
+    parts = split_address(archive.address)
+    for part in reversed(parts):
+        names = parse_archive_names([posixpath.basename(part)], archive.about.cluster)
+        if names and names[0].host in (host, ALL_HOSTS):
+            return parse_location(part)
+    return parse_location(parts[-1])

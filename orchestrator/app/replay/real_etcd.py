@@ -4,6 +4,7 @@ import asyncio
 import gzip
 import mmap
 import os
+import posixpath
 import shutil
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -14,23 +15,31 @@ from orchestrator.adapters.file_status import is_file
 from orchestrator.adapters.rehearsal.etcd import EtcdBinaries, TemporaryEtcd, read_version_line
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from orchestrator.adapters.stores.spool import Spool, create_private_file
-from orchestrator.app.replay.archived_etcd import find_archived_etcd, suggest_pull
 from orchestrator.app.replay.wal import WalAccess
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.ids import new_run_id
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
+from orchestrator.app.sources.archives import find_archive
 from orchestrator.app.sources.remote_snapshot import SnapshotJobError, remote_snapshot_job
 from orchestrator.core import timeouts
+from orchestrator.core.backups.file_tree import FileTree
 from orchestrator.core.checks.volume import WAL_BYTES
+from orchestrator.core.hosts.completion import runtime_unit
+from orchestrator.core.hosts.distro import service_name
 from orchestrator.core.hosts.etcd_config import EtcdConfig
 from orchestrator.core.hosts.host_facts import HostFacts
-from orchestrator.core.hosts.start_requirements import ArchivedEtcd
+from orchestrator.core.hosts.kubelet import ControlPlaneComponent
+from orchestrator.core.hosts.start_requirements import ArchivedEtcd, qualified_image_name
+from orchestrator.core.inventory.host_commands import suggest_on_host
+from orchestrator.core.inventory.inventory import Inventory
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.outcome import Command
 from orchestrator.core.plans.steps import step_script
 from orchestrator.core.replay.confirmation import FINISHED_URL, WAL_FILE, detach_from_cluster, wal_frames
-from orchestrator.core.text import join_names, printable
-from orchestrator.errors import OrchestratorError, UsageError, suggest_retry
+from orchestrator.core.text import join_names, printable, shell_line
+from orchestrator.distros.rebuild.kubeadm_archive import read_archived_pods
+from orchestrator.distros.rebuild.unit_file import read_unit
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, UsageError, suggest_retry
 from orchestrator.etcd.bbolt import Database
 from orchestrator.etcd.legacy import needs_snapshot_for_hash
 from orchestrator.etcd.members import HashKv, ResponseError, parse_hash_kv, parse_versions
@@ -106,7 +115,7 @@ class RealEtcd:
     def _lacking_image_error(self, image: str, lacking: Mapping[str, HostFacts]) -> UsageError:
         assert self.wal.cluster is not None
         problem = f"no etcd can confirm the replay: {printable(image)} cannot be read on {join_names(list(lacking))}"
-        if pull := suggest_pull(image, lacking, self.wal.cluster.inventory):
+        if pull := _suggest_pull(image, lacking, self.wal.cluster.inventory):
             return UsageError(f"{problem}; pull it, or {self.remedy}", replace(pull, then=(suggest_retry(),)))
         return UsageError(f"{problem}; {self.remedy}")
 
@@ -116,7 +125,7 @@ async def etcd_for_empty_masters(source: ReadableSnapshot, base: ParsedSnapshot,
     minor = minor_version(base.facts.cluster_version or "")
     version = f"etcd {format_version(minor)}" if minor else "the backup's etcd version"
     remedy = f"specify a binary of {version} with --etcd FILE"
-    archived = await find_archived_etcd(source, wal) if wal.facts_by_host else None
+    archived = await _find_archived_etcd(source, wal) if wal.facts_by_host else None
     if archived is None:
         raise UsageError(f"no etcd can confirm the replay: {remedy}")
     return RealEtcd(wal, None, remedy=remedy, archived=archived)
@@ -242,3 +251,37 @@ def _compress(path: Path) -> Path:
     ):
         shutil.copyfileobj(source, compressed, 1 << 20)
     return target
+
+
+async def _find_archived_etcd(backup: ReadableSnapshot, wal: WalAccess) -> ArchivedEtcd | None:
+    """Return None if the backup has no secrets archive, or if that has neither a manifest nor a unit of etcd."""
+    assert wal.cluster is not None
+    try:
+        archive = await find_archive(backup, wal.identity, wal.cluster)
+    except RefusedError:
+        return None
+    master = wal.cluster.inventory.masters[0]
+    unit = f"{master.paths.units}/{service_name(master.units.etcd)}"
+    for files in archive.files.values():
+        for pod in read_archived_pods(files):
+            if pod.component is ControlPlaneComponent.ETCD:
+                return ArchivedEtcd(image=pod.image)
+        command = read_unit(FileTree(files), unit, "", "")["ExecStart"]
+        if command and posixpath.basename(command[0]) == "etcd":
+            return ArchivedEtcd(program=command[0])
+    return None
+
+
+def _suggest_pull(image: str, facts_by_host: Mapping[str, HostFacts], inventory: Inventory) -> NextStep | None:
+    """Pull the image on one master, as a rebuild would. No binary can be copied out of CRI-O's images."""
+    for name, facts in facts_by_host.items():
+        # Without a kubelet's settings, the inventory has only the distribution's default.
+        active = [unit.removesuffix(".service") for unit, state in facts.machine.runtimes.items() if state == "active"]
+        runtime = active[0] if len(active) == 1 else runtime_unit(inventory.host(name), facts)
+        if runtime == "docker":
+            return suggest_on_host(name, [shell_line(("docker", "pull", image))], inventory)
+        if runtime == "containerd":
+            crictl = shell_line(("crictl", "-r", "unix:///run/containerd/containerd.sock", "pull", image))
+            ctr = shell_line(("ctr", "-n", "k8s.io", "images", "pull", qualified_image_name(image)))
+            return suggest_on_host(name, [f"{crictl} || {ctr}"], inventory)
+    return None

@@ -7,16 +7,15 @@ from copy import replace
 from functools import partial
 from urllib.parse import quote
 
-from orchestrator.app.runs.databases import find_database_problems, reset_failover_delay
+from orchestrator.app.runs.databases import find_database_problems, locate_report, reset_failover_delay
 from orchestrator.app.runs.disks import RunDisks
 from orchestrator.app.runs.later_writes import push_run_file
 from orchestrator.app.runs.restored_api import PAGE_SIZE, RestoredApi
-from orchestrator.app.runs.waiting import find_blind_nodes, find_released
 from orchestrator.app.runs.webhooks import check_webhooks
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.host_pods import read_container_ids
 from orchestrator.app.session.optional import log_failure, optional
-from orchestrator.core.health.databases import is_primary_ready, with_databases, workloads_of
+from orchestrator.core.health.databases import is_primary_ready, read_report, with_databases, workloads_of
 from orchestrator.core.health.disks import disk_doubts, with_pods
 from orchestrator.core.health.lists import ListError
 from orchestrator.core.health.result import ApplicationHealth, FailingWebhook
@@ -29,7 +28,7 @@ from orchestrator.core.health.statuses import (
     read_warning,
     read_workload,
 )
-from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases
+from orchestrator.core.health.waiting import awaiting_jobs, fenced_databases, still_blind, suspended_job_name
 from orchestrator.core.health.workloads import (
     Hosts,
     PodOutlook,
@@ -43,6 +42,7 @@ from orchestrator.core.health.workloads import (
     unlisted_workloads,
     unstarted_namespaces,
 )
+from orchestrator.core.model.leaders import Leader
 from orchestrator.core.model.plan import Plan
 from orchestrator.core.report.plan.applications import later_write_lines
 from orchestrator.core.report.runs.health import describe_problems, describe_progress, describe_workload
@@ -167,8 +167,8 @@ class _Wait:
     async def find_mended(self) -> None:
         health = self.health()
         jobs = awaiting_jobs(self.plan, health)
-        self.released += await find_released(self.api, fenced_databases(self.plan, health), jobs)
-        self.blind_nodes = await find_blind_nodes(
+        self.released += await _find_released(self.api, fenced_databases(self.plan, health), jobs)
+        self.blind_nodes = await _find_blind_nodes(
             self.api, self.blind_nodes, self.clock.steady_time() - self.restored_s
         )
 
@@ -302,3 +302,37 @@ async def _mark_gaps_seen(cluster: Cluster, plan: Plan, attempt: str) -> None:
 
 def _masters(cluster: Cluster, plan: Plan) -> list[str]:
     return [host for host in plan.masters if host in cluster.remotes and host not in cluster.late]
+
+
+async def _find_released(api: RestoredApi, fenced: Sequence[Leader], jobs: Collection[str]) -> list[str]:
+    """Return the subjects of the databases and Jobs that are no longer held back, or no longer exist.
+
+    What cannot be read counts as still waiting.
+    """
+    released = []
+    for leader in fenced:
+        path, name = locate_report(leader)
+        with suppress(ListError):
+            reports = await api.read_all(
+                path, partial(read_report, leader.system), fieldSelector=f"metadata.name={name}"
+            )
+            if not any(report.is_fenced for report in reports):
+                released.append(leader.subject)
+    for namespace in sorted({job.partition("/")[0] for job in jobs}):
+        with suppress(ListError):
+            names = await api.read_all(
+                f"/apis/batch/v1/namespaces/{quote(namespace, safe='')}/jobs", suspended_job_name
+            )
+            suspended = {f"{namespace}/{name}" for name in names if name}
+            released += [f"Job {job}" for job in jobs if job.startswith(f"{namespace}/") and job not in suspended]
+    return released
+
+
+async def _find_blind_nodes(api: RestoredApi, suspects: Sequence[str], restored_ago_s: float) -> Sequence[str]:
+    if not suspects:
+        return ()
+    try:
+        pods = await api.read_all("/api/v1/pods", read_pod)
+    except ListError:
+        return suspects
+    return still_blind(set(suspects), pods, api.now_s - restored_ago_s)

@@ -7,20 +7,15 @@
 from dataclasses import replace
 
 from orchestrator.adapters.stores.directory import BackupDirectory
+from orchestrator.app.diagnosis.gather import find_backups
 from orchestrator.app.diagnosis.split_brain import confirm_split_brain
 from orchestrator.app.replay.wal import WalAccess
-from orchestrator.app.salvage.advice import (
-    nothing_salvaged_error,
-    refuse_if_newer_data_is_in_doubt,
-    refuse_if_started_empty,
-    refuse_other_installation,
-    suggest_plan,
-)
 from orchestrator.app.salvage.bases import Bases
 from orchestrator.app.salvage.request import SalvageRequest
-from orchestrator.app.salvage.search import Search
-from orchestrator.app.salvage.surviving_data import find_surviving_data
+from orchestrator.app.salvage.search import Salvaged, Search
+from orchestrator.app.salvage.surviving_data import SurvivingData, find_surviving_data
 from orchestrator.app.session import refusals
+from orchestrator.app.session.authorities import find_foreign
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.refusals import enforce_guard
@@ -32,12 +27,16 @@ from orchestrator.app.sources.remote_snapshot import SnapshotJobError, verify_do
 from orchestrator.core.backups.catalog import METADATA_SUFFIX, describe_backup
 from orchestrator.core.checks.origin import is_data_of_master, without_origin
 from orchestrator.core.checks.split import guard_salvage
+from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.membership import Membership
+from orchestrator.core.model.check_name import Check
 from orchestrator.core.replay.salvage_choice import Standing
-from orchestrator.core.replay.sources import is_within
+from orchestrator.core.replay.sources import in_order_of_preference, is_within
 from orchestrator.core.report.backups.results import SalvageResult
+from orchestrator.core.text import format_utc, group_reasons, printable
 from orchestrator.engine.observe import Observation
-from orchestrator.errors import OrchestratorError
+from orchestrator.errors import NextStep, OrchestratorError, RefusedError, suggest_command, suggest_retry
+from orchestrator.etcd.snapshot import SnapshotFacts
 
 
 async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
@@ -63,11 +62,11 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
     try:
         await Bases(request, session, cluster, surviving_data, search, directory.spool).try_all()
         if not (request.directory or request.backup):
-            await refuse_if_newer_data_is_in_doubt(search, surviving_data, cluster)
+            await _refuse_if_newer_data_is_in_doubt(search, surviving_data, cluster)
         if (best := search.best) is None:
-            raise nothing_salvaged_error(search, surviving_data, request, observation)
+            raise _nothing_salvaged_error(search, surviving_data, request, observation)
         if not request.directory:
-            await refuse_if_started_empty(search, best, request, observation)
+            await _refuse_if_started_empty(search, best, request, observation)
         part = best.path
         if part.parent != directory.spool.path:  # it may be the operator's own file
             part = directory.spool.part_path(request.path.stem)
@@ -77,7 +76,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         snapshot = verify_download(part, settings, root_ca)
         facts = surviving_data.masters.get(best.base.host) or next(iter(surviving_data.masters.values()))
         if not request.directory:
-            await refuse_other_installation(search, root_ca.bundle, facts, cluster)
+            await _refuse_other_installation(search, root_ca.bundle, facts, cluster)
         cluster_id = next((source.owner.cluster_id for source in search.wanted_wals if source.owner), "")
         versions = settings.result().kubernetes_versions
         metadata = describe_backup(cluster.inventory.cluster, at_utc, facts, snapshot, cluster_id, versions)
@@ -101,7 +100,7 @@ async def salvage(request: SalvageRequest, session: Session) -> SalvageResult:
         search.measure_loss(),
         best.replay,
         search.unused,
-        suggest_plan(str(request.path), snapshot, observation),
+        _suggest_plan(str(request.path), snapshot, observation),
     )
 
 
@@ -118,3 +117,104 @@ async def _observe_masters(cluster: Cluster, request: SalvageRequest) -> Observa
         membership = Membership(cluster.inventory, observation.facts_by_host)
         enforce_guard(guard_salvage(membership, await confirm_split_brain(cluster, membership), request.only_host))
     return observation
+
+
+async def _refuse_if_started_empty(
+    search: Search, best: Salvaged, request: SalvageRequest, observation: Observation
+) -> None:
+    """Raise RefusedError if the members' data is that of a new cluster, and there is more data from before it."""
+    others = [other for other in _other_choices(search, observation) if not other.base.is_replaced]
+    old = max(others, key=lambda other: other.revision, default=None)
+    own_wal = next(iter(in_order_of_preference(search.wanted_wals)), None)
+    if old and old.revision > best.revision and own_wal and await search.read_founding(own_wal):
+        raise RefusedError(
+            f"the members' data is from a cluster that started empty, and has revision {best.revision}; "
+            f"{old.base.selector or old.reach.base} has other data, up to revision {old.revision}; "
+            f"to keep the members' data, use --from {own_wal}",
+            _suggest_other(old, request, observation),
+        )
+
+
+async def _refuse_if_newer_data_is_in_doubt(search: Search, surviving_data: SurvivingData, cluster: Cluster) -> None:
+    """Raise RefusedError if older data, or none, would take the place of data that another user could have written."""
+    best = search.best
+    if search.is_complete or (best and best.base.is_wanted):
+        return
+    backups, doubts = await find_backups(cluster)
+    dates = {address: backup.taken_at_s for address, backup in backups.items() if address in doubts}
+    dates |= surviving_data.in_doubt
+    reached_s = max(best.reach.time_s, best.base.written_s) if best else 0
+    newest = max(dates, key=dates.__getitem__, default=None)
+    if newest and dates[newest] > reached_s:
+        raise RefusedError(
+            f"the newest data is {printable(newest)}, from {format_utc(dates[newest])}, but another user could have "
+            "written it: specify the data to use with --from or --snapshot",
+            suggest_command("check"),
+        )
+
+
+async def _refuse_other_installation(search: Search, ca_bundle: bytes, facts: HostFacts, cluster: Cluster) -> None:
+    """Raise RefusedError if the search has found data that only the operator can know to be this cluster's."""
+    best = search.best
+    if best is None or not best.base.selector or best.reach.standing is Standing.WANTED:
+        return
+    uid = best.reach.snapshot.facts.kube_system_uid
+    backed_up = {other.reach.snapshot.facts.kube_system_uid for other in search.other_histories if other.base.is_backup}
+    if uid and backed_up - {None, ""} and uid not in backed_up:
+        sign = "another kube-system UID than the backups"
+    elif ca_bundle and await find_foreign(cluster, {"found": ca_bundle}, facts):
+        sign = "another CA than the masters"
+    else:
+        return
+    raise RefusedError(
+        f"the best data, {printable(best.base.selector)}, has {sign}, and may be an earlier "
+        "installation's: specify it with --from if it is the right one, or else restore a backup",
+        suggest_retry(from_=best.base.selector),
+    )
+
+
+def _other_choices(search: Search, observation: Observation) -> list[Salvaged]:
+    """Return the states of other histories that a command can take, and that `plan` accepts for these masters."""
+    configs = [facts.member.config for facts in observation.facts_by_host.values() if facts.member.config]
+    names = {name for etcd in configs for name in (etcd.member, *etcd.initial_cluster)}
+    return [
+        other
+        for other in search.other_histories
+        if (other.base.selector or other.base.is_backup)
+        and any(member.name in names for member in other.reach.snapshot.facts.members)
+    ]
+
+
+def _suggest_other(other: Salvaged, request: SalvageRequest, observation: Observation) -> NextStep:
+    if other.base.selector:
+        return suggest_retry(from_=other.base.selector)
+    overrides = [Check.UNHASHED] if request.allow_unhashed else []
+    return _suggest_plan(other.reach.base, other.reach.snapshot.facts, observation, *overrides)
+
+
+def _nothing_salvaged_error(
+    search: Search, surviving_data: SurvivingData, request: SalvageRequest, observation: Observation
+) -> OrchestratorError:
+    reasons = {**surviving_data.failed, **search.unused, **observation.reasons}
+    text = "; ".join(group_reasons(reasons))
+    message = f"nothing salvaged: {printable(text) or 'no database and no WAL was found'}"
+    tried = f"{request.only_host}:{request.directory}"
+    others = [other for other in _other_choices(search, observation) if other.base.selector != tried]
+    if newest := max(others, key=lambda other: other.reach.time_s, default=None):
+        return OrchestratorError(message, _suggest_other(newest, request, observation))
+    if observation.reasons or request.only_host:
+        return OrchestratorError(f"{message}; the masters that were not read may have usable data")
+    return OrchestratorError(
+        f"{message}; no other remedy is known, unless you have a copy to pass with --snapshot or --from HOST:DIR"
+    )
+
+
+def _suggest_plan(address: str, snapshot: SnapshotFacts, observation: Observation, *overridden: str) -> NextStep:
+    """Return the `plan` command, with the options without which it would be refused."""
+    overrides = list(overridden)
+    live_uids = {facts.member.live.kube_system_uid for facts in observation.facts_by_host.values() if facts.member.live}
+    if snapshot.kube_system_uid and live_uids - {None, "", snapshot.kube_system_uid}:
+        overrides.append(Check.OTHER_CLUSTER)
+    if any(facts.member.has_quorum for facts in observation.facts_by_host.values()):
+        overrides.append(Check.QUORUM_HEALTHY)
+    return suggest_command("plan", snapshot=address, without=list(observation.reasons), override=overrides)

@@ -2,26 +2,39 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from copy import replace
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from typing import override
 
 from orchestrator.app.runs.execute import Attempt, run_plan
 from orchestrator.app.runs.history import RunState, refuse_live_holder, require_run
+from orchestrator.app.runs.restored_api import RestoredApi
 from orchestrator.app.session import checking, refusals
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.confirm import confirm_destroyed, confirm_plan, preview_plan
 from orchestrator.app.session.ids import laptop_name, new_run_id
 from orchestrator.app.session.live_nodes import read_live_nodes
+from orchestrator.app.session.optional import Unavailable, optional
 from orchestrator.app.session.plan_header import assemble_plan, no_outage_estimate
 from orchestrator.app.session.session import Session
-from orchestrator.app.stored_runs.budgets import find_broken_budgets
 from orchestrator.app.stored_runs.loading import connect_after_run, load_run
 from orchestrator.app.stored_runs.resumable import prepare_resume
 from orchestrator.app.stored_runs.resume import continue_run
 from orchestrator.core.checks.cluster import with_departed_workers
 from orchestrator.core.cost.live_keys import newest_serving_member
+from orchestrator.core.health.budgets import (
+    Budget,
+    batch_by_node,
+    check_budgets,
+    read_budget,
+    read_budgeted_pod,
+    unread_budgets_finding,
+)
+from orchestrator.core.health.lists import ListError
 from orchestrator.core.hosts.completion import complete_inventory, is_node_name_known
 from orchestrator.core.hosts.host_facts import HostFacts
+from orchestrator.core.hosts.queries import api_values
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.call import Script
 from orchestrator.core.model.check_name import Check
@@ -46,6 +59,9 @@ from orchestrator.errors import (
     suggest_variant,
 )
 from orchestrator.etcd.members import ResponseError
+
+_BUDGETS_S = 60.0
+"""Listing the pods of a large cluster takes longer, and a warning is not worth that wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +126,7 @@ async def plan_workers(cluster: Cluster, overrides: frozenset[str] = frozenset()
     plan = assemble_plan(cluster, PlanKind.WORKERS, run, facts_by_host, phases, estimate, findings=findings)
     if not stops_workers_pods(plan):
         return plan
-    budgets = await find_broken_budgets(cluster, plan, facts_by_host)
+    budgets = await _find_broken_budgets(cluster, plan, facts_by_host)
     return replace(plan, findings=(*findings, *budgets))  # last, so that they stay on the screen
 
 
@@ -171,3 +187,53 @@ async def find_run_awaiting_workers(cluster: Cluster, policy: str) -> RunState |
         message = f"run {plan.run} is unfinished, and restarts the workers with `--restart {planned}`, not {policy}"
         raise LockedError(message, suggest_command("resume", plan.run))
     return state
+
+
+@dataclass(slots=True)
+class _LiveApi(RestoredApi):
+    """The API before a run, which has neither checks of the API servers nor a directory on the masters yet."""
+
+    facts_by_host: Mapping[str, HostFacts] = field(default_factory=dict)
+
+    @override
+    def page_query(self, host: str, page: str) -> Script:
+        values = api_values(self.plan.inventory.host(host), self.facts_by_host[host], self.plan.run)
+        return Script(file="observe/list.sh", values={**values, "private": "/run", "page": page})
+
+
+async def _find_broken_budgets(
+    cluster: Cluster, plan: Plan, facts_by_host: Mapping[str, HostFacts]
+) -> tuple[Finding, ...]:
+    cluster.reporter.note("reading the PodDisruptionBudgets")
+    findings = await optional(_check_budgets_on_any_master(cluster, plan, facts_by_host), _BUDGETS_S)
+    if isinstance(findings, Unavailable):
+        return (unread_budgets_finding(findings.reason, cluster.kubectl(plan.inventory)),)
+    return findings
+
+
+async def _check_budgets_on_any_master(
+    cluster: Cluster, plan: Plan, facts_by_host: Mapping[str, HostFacts]
+) -> tuple[Finding, ...]:
+    reason = "no host has an API server"
+    for host in plan.inventory.hosts_to_stop:
+        if host.name not in facts_by_host or not facts_by_host[host.name].api.is_installed:
+            continue
+        api = _LiveApi(cluster, plan, [host.name], facts_by_host=facts_by_host)
+        try:
+            budgets = await _read_budgets(api)
+            pods = await api.read_all("/api/v1/pods", read_budgeted_pod) if budgets else []
+        except ListError as error:
+            reason = str(error)
+            continue
+        return tuple(check_budgets(budgets, pods, batch_by_node(plan)))
+    return (unread_budgets_finding(reason, cluster.kubectl(plan.inventory)),)
+
+
+async def _read_budgets(api: RestoredApi) -> list[Budget]:
+    try:
+        return await api.read_all("/apis/policy/v1/poddisruptionbudgets", read_budget)
+    except ListError:  # policy/v1 is new in Kubernetes 1.21
+        with suppress(ListError):
+            budgets = await api.read_all("/apis/policy/v1beta1/poddisruptionbudgets", read_budget)
+            return [budget for budget in budgets if budget.selector]  # there, an empty selector selects nothing
+        raise

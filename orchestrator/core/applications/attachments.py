@@ -13,7 +13,6 @@ from functools import cache, cached_property, partial
 from hashlib import sha256
 
 from orchestrator.core.applications.disk_locations import DiskLocator, csi_disk
-from orchestrator.core.applications.drivers import attaches_by_record
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import ForecastInput
 from orchestrator.core.applications.pod_groups import PodGroups
@@ -23,9 +22,27 @@ from orchestrator.core.model.applications import Effect, EffectReason, MovedDisk
 from orchestrator.core.model.parking import Parking
 from orchestrator.core.text import format_utc, join_names
 from orchestrator.frozen import canonical_text
-from orchestrator.kubernetes.attachments import ATTACHMENT, NODE_ID, CsiDisk, new_attachment
+from orchestrator.kubernetes.attachments import (
+    ATTACHMENT,
+    LONGHORN,
+    NODE_ID,
+    CsiDisk,
+    has_attacher_finalizer,
+    is_renewed_uid,
+    new_attachment,
+)
+from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import as_mapping, is_terminating
 from orchestrator.kubernetes.parked_pods import has_identity
+
+_MIGRATED_DISK_DRIVERS = (
+    "ebs.csi.aws.com",
+    "pd.csi.storage.gke.io",
+    "disk.csi.azure.com",
+    "cinder.csi.openstack.org",
+    "csi.vsphere.vmware.com",
+)
+"""These attach. But a detached in-tree PV may not show it: the attacher removes its finalizer there."""
 
 
 class AttachmentForecast:
@@ -237,3 +254,36 @@ class AttachmentForecast:
             what = f"its disk may be attached to {join_names(silent)} (not reached), and must be detached there first"
             return Effect.of(EffectReason.ATTACHED_UNREACHABLE, moved.subject, what)
         return None
+
+
+def attaches_by_record(driver: str, stores: Sequence[OutlineStore]) -> bool | None:
+    """Return whether a CSI driver attaches a disk because of its VolumeAttachment, or None if no object shows it.
+
+    Only such a driver's records can be wrong. The attacher puts its finalizer on a record and on its PV before it calls
+    `ControllerPublishVolume`. If the driver lacks that call, as Ceph's does, the attacher neither adds the finalizer
+    nor removes it: a record that has it stays for ever.
+
+    Source: kubernetes-csi/external-attacher pkg/controller (csi_handler.go and trivial_handler.go).
+    """
+    declared = filter(None, (store.get("CSIDriver", driver) for store in stores))
+    if driver == LONGHORN or any(not one.spec.attachRequired for one in declared):
+        return False
+    is_attached_without_finalizer = False
+    for store in stores:
+        for name, record in store.items(ATTACHMENT):
+            if record.spec.attacher != driver or is_terminating(record) or is_renewed_uid(record.metadata.uid):
+                continue
+            if record.status.attachmentMetadata or _has_finalizer(store, ATTACHMENT, name, driver):
+                return True
+            is_attached_without_finalizer |= record.status.attached
+    if is_attached_without_finalizer:
+        return False
+    if driver in _MIGRATED_DISK_DRIVERS:
+        return True
+    volumes = ((store, name) for store in stores for name in store.names("PersistentVolume"))
+    return any(_has_finalizer(store, "PersistentVolume", name, driver) for store, name in volumes) or None
+
+
+def _has_finalizer(store: OutlineStore, kind: str, name: str, driver: str) -> bool:
+    outline = store.get(kind, name, "Finalizers")
+    return outline is not None and has_attacher_finalizer(driver, outline.metadata.finalizers)

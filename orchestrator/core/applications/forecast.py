@@ -27,7 +27,6 @@ from orchestrator.core.applications.operators import operator_harms
 from orchestrator.core.applications.parking import choose_parking
 from orchestrator.core.applications.placement import with_placement, without_stranded_pods
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
-from orchestrator.core.applications.resizes import resize_harms
 from orchestrator.core.applications.restored_objects import restored_objects
 from orchestrator.core.applications.reverted_work import NO_WORK, WorkAtStake, work_at_stake
 from orchestrator.core.applications.services import ServiceForecast, service_harms
@@ -37,6 +36,7 @@ from orchestrator.core.applications.workloads import (
     Readiness,
     other_ready_workloads,
     ready_workloads,
+    resize_harms,
     workload_harms,
 )
 from orchestrator.core.applications.writes import WRITTEN_KINDS, can_write, new_values

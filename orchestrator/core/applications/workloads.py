@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping
 
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast_input import RECREATED, ForecastInput, Harm
-from orchestrator.core.applications.images import describe_images
 from orchestrator.core.applications.jobs import describe_cut
 from orchestrator.core.applications.pod_groups import PodGroup, PodGroups, Workload
+from orchestrator.core.hosts.pods import HostPod
 from orchestrator.core.model.applications import EffectReason, ReadyWorkload
-from orchestrator.core.text import pluralize
+from orchestrator.core.text import join_names, pluralize
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, is_terminating, qualified_kind, short_kind, true_conditions
 
@@ -17,6 +17,7 @@ SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 Readiness = Mapping[tuple[str, str], ReadyWorkload]
 """Ready workloads by kind and `NAMESPACE/NAME`."""
 _REMOVED = "will be deleted, because it is not in the snapshot"
+_TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
 def ready_workloads(store: OutlineStore, failures: ForecastFailures, known: Readiness | None = None) -> Readiness:
@@ -110,7 +111,7 @@ def _changed_workload_harms(forecast_input: ForecastInput, groups: PodGroups, wo
         if group.newer:
             yield Harm(EffectReason.RUN_INTERRUPTED, subject, describe_cut(group))
         return
-    images = describe_images(forecast_input, groups, workload)
+    images = _describe_images(forecast_input, groups, workload)
     change = _describe_replicas(forecast_input, workload, group)
     if change is None and workload.kind in SERVING_KINDS and forecast_input.is_replaced(*workload):
         change = EffectReason.RECREATED, RECREATED
@@ -161,3 +162,130 @@ def _volume_sources(pod: Outline | None, group: PodGroup) -> set[str]:
     if pod is None:
         return set()
     return {field.name for volume in pod.spec.volumes for field, _ in volume.inlined.ListFields()}
+
+
+def _describe_images(forecast_input: ForecastInput, groups: PodGroups, workload: Workload) -> str | None:
+    """Describe the first image that is reverted. Pods are compared too, in case the snapshot was taken mid-rollout.
+
+    A runtime may report an image by any of its tags, or by its digest. So the names in the objects take precedence.
+    """
+    live_object = forecast_input.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
+    if live_object and (stored := forecast_input.snapshot.get(*workload)):
+        for _, new, old in _pair_images(_images(live_object.spec.template.spec), stored.spec.template.spec):
+            if new != old:
+                return f"will revert from image {new} to {old}"
+    group = groups.by_workload[workload]
+    names = group.stored
+    if not names:  # there is no older pod to compare with
+        return None
+    for newer in group.newer:
+        name = f"{newer.namespace}/{newer.name}"
+        older = name if name in forecast_input.snapshot.names("Pod") else names[0]
+        if workload.kind == "Deployment" and older.rpartition("-")[0] == name.rpartition("-")[0]:
+            continue  # one ReplicaSet created both
+        if change := _describe_pod_images(forecast_input, newer, groups.running[newer.uid], older, live_object):
+            return change
+    return None
+
+
+def _describe_pod_images(
+    forecast_input: ForecastInput, newer: HostPod, node: str, older: str, controller: Outline | None
+) -> str | None:
+    pod = forecast_input.snapshot.get("Pod", older)
+    if pod is None:
+        return None
+    declared = _declared_images(forecast_input, newer, controller)
+    for container, reported, old in _pair_images(newer.images, pod.spec):
+        if not _is_other_image(reported, old):
+            continue
+        new = _short_name(declared.get(container, reported))
+        if _is_other_image(new, old) and new not in _other_names(forecast_input, older, container, old, node):
+            return f"will revert from image {new} to {old}"
+    return None
+
+
+def _declared_images(forecast_input: ForecastInput, newer: HostPod, controller: Outline | None) -> Mapping[str, str]:
+    live_object = forecast_input.live_object("Pod", f"{newer.namespace}/{newer.name}")
+    if live_object and live_object.metadata.uid == newer.uid:
+        return _images(live_object.spec)
+    if controller and forecast_input.evidence.has_last_writes:
+        return _images(controller.spec.template.spec)
+    return {}
+
+
+def _other_names(
+    forecast_input: ForecastInput, pod_name: str, container: str, image: str, node_name: str
+) -> Iterator[str]:
+    """Yield what the runtimes called a container's image at the time of the snapshot."""
+    if pod := forecast_input.snapshot.get("Pod", pod_name, view="PodImages"):
+        for status in (*pod.status.containerStatuses, *pod.status.initContainerStatuses):
+            if status.name == container:
+                yield _short_name(status.image)
+    if node := forecast_input.snapshot.get("Node", node_name, view="NodeImages"):
+        for stored in node.status.images:
+            names = [_short_name(name) for name in stored.names]
+            if image in names:
+                yield from names
+
+
+def _pair_images(new_images: Mapping[str, str], old_spec: Outline) -> Iterator[tuple[str, str, str]]:
+    for container, old in _images(old_spec).items():
+        yield container, _short_name(new_images.get(container, old)), _short_name(old)
+
+
+def _images(spec: Outline) -> dict[str, str]:
+    return {container.name: str(container.image) for container in (*spec.containers, *spec.initContainers)}
+
+
+def _short_name(image: str) -> str:
+    """Omit the registry, and add the default tag, because a runtime reports a name in full."""
+    name = image.rpartition("/")[2]
+    return name if ":" in name else f"{name}:latest"
+
+
+def _is_other_image(new: str, old: str) -> bool:
+    """Compare a runtime's name with a pod's. A runtime may report the same image by its digest alone."""
+    new_tag, _, new_digest = new.partition("@")
+    old_tag, _, old_digest = old.partition("@")
+    if new_digest and old_digest:
+        return new_digest != old_digest
+    has_only_digest = ":" not in new_tag or ":" not in old_tag or new_tag.startswith("sha256:")
+    return not has_only_digest and new_tag != old_tag
+
+
+def resize_harms(forecast_input: ForecastInput, groups: PodGroups) -> Iterator[Harm]:
+    """Find the pods that were resized in place. They keep their UID, and kubelet applies the snapshot's resources."""
+    live = forecast_input.live
+    if live is None:
+        return
+    for workload, group in groups.by_workload.items():
+        with forecast_input.failures.examining(workload):
+            changes_by_pod = [list(_resource_changes(forecast_input.snapshot, live, name)) for name in group.kept]
+            if resized := list(filter(None, changes_by_pod)):
+                changes = sorted({*changes for changes in resized})
+                what = f"will have the resize of {pluralize(len(resized), 'pod')} reverted: {join_names(changes)}"
+                yield Harm(EffectReason.RESIZE_REVERTED, str(workload), what)
+
+
+def _resource_changes(snapshot: OutlineStore, live: OutlineStore, name: str) -> Iterator[str]:
+    if live.has_same_value(snapshot, "Pod", name):
+        return
+    stored_pod = snapshot.get("Pod", name, "PodResources")
+    live_pod = live.get("Pod", name, "PodResources")
+    if not (stored_pod and live_pod) or stored_pod.metadata.uid != live_pod.metadata.uid:
+        return
+    stored = _quantities(stored_pod.spec)
+    current = _quantities(live_pod.spec)
+    for subject in stored.keys() | current.keys():
+        if stored.get(subject) != current.get(subject):
+            yield f"{subject} from {current.get(subject, 'none')} to {stored.get(subject, 'none')}"
+
+
+def _quantities(spec: Outline) -> dict[str, str]:
+    by_owner = {container.name: container.resources for container in (*spec.initContainers, *spec.containers)}
+    by_owner["the pod"] = spec.resources
+    quantities: dict[str, str] = {}
+    for owner, resources in by_owner.items():
+        quantities |= {f"{owner}'s {entry.key} limit": entry.value.string for entry in resources.limits}
+        quantities |= {f"{owner}'s {entry.key} request": entry.value.string for entry in resources.requests}
+    return quantities

@@ -1,6 +1,6 @@
 """Choose the sources that are worth comparing, and find out which of them can be restored."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from orchestrator.core.backups.catalog import BackupMetadata, cluster_uid
@@ -9,10 +9,11 @@ from orchestrator.core.checks.snapshot import check_snapshot_matches
 from orchestrator.core.diagnosis.data_summary import DataSummary
 from orchestrator.core.diagnosis.observations.earlier_data import DataCopy, EarlierData
 from orchestrator.core.diagnosis.observed import Observations
-from orchestrator.core.diagnosis.rolled_back import members_continuing
 from orchestrator.core.diagnosis.state import ClusterState, Flaw, Outlook, Source, SourceKind
 from orchestrator.core.hosts.new_cluster import NEW_CLUSTER_S
 from orchestrator.core.model.check_name import Check
+from orchestrator.core.model.plan import Plan
+from orchestrator.core.runs.past import PastRun
 from orchestrator.core.text import join_names
 from orchestrator.core.timeouts import LONGEST_OUTAGE_S
 from orchestrator.core.times import parse_timestamp
@@ -22,6 +23,8 @@ _MAX_COPIES = 9
 """Each candidate is downloaded. This allows for the original and two attempts on each of three masters."""
 _RUN_TIME_CHARS = len("20261123t030000z")
 """A run's id begins with the time at which it was planned."""
+_ROLLBACK_S = 900
+"""A directory that was created longer after a rollback's plan may come from a manual restore."""
 
 
 def with_candidates(state: ClusterState, observations: Observations) -> ClusterState:
@@ -43,7 +46,7 @@ def with_candidates(state: ClusterState, observations: Observations) -> ClusterS
     sources = tuple(replace(source, is_ours=None) if source in leftovers else source for source in state.sources)
     state = replace(state, sources=sources)
     copies = [replace(copy, is_forked=_is_forked(copy, members)) for copy in copies if copy not in leftovers]
-    copies = [replace(copy, continued_in=members_continuing(copy, members, observations.runs)) for copy in copies]
+    copies = [replace(copy, continued_in=_members_continuing(copy, members, observations.runs)) for copy in copies]
     if not _needs_comparison(state, copies):
         return state
 
@@ -346,3 +349,48 @@ def _seems_foreign(source: Source, data_summary: DataSummary | None, observation
 def _recorded_uid(source: Source, observations: Observations) -> str:
     backup = observations.backups.get(source.address)
     return cluster_uid(backup.metadata) if backup else ""
+
+
+def _members_continuing(copy: Source, members: Sequence[Source], runs: Sequence[PastRun]) -> tuple[str, ...]:
+    """Return the addresses of the members to which a rollback or an abort has returned the copy's data.
+
+    In a restore, Kublr's agent leaves a copy of the old data in `member.old-*`. After an undo, that copy is only the
+    members' past. But its objects look like writes of its own, once the members have updated or deleted them.
+
+    This goes by the times, and the objects must confirm it. ``runs`` are newest first.
+    """
+    for undo, restore in _undos_in_effect(runs):
+        if _was_left_by(copy, members, restore, undo):
+            return tuple(member.address for member in members if _has_returned_data(member, restore, undo))
+    return ()
+
+
+def _undos_in_effect(runs: Sequence[PastRun]) -> Iterator[tuple[Plan, Plan]]:
+    """Yield each complete undo with its restore, back to the last run that has replaced the cluster's data."""
+    restores = {past.plan.run: past.plan for past in runs if past.plan.kind.replaces_data}
+    for past in runs:
+        plan = past.plan
+        if past.undone_by:
+            continue
+        if plan.kind.reverts_a_run and plan.undoes in restores and not past.stopped_in:
+            yield plan, restores[plan.undoes]
+        if plan.kind.replaces_data:
+            return
+
+
+def _was_left_by(copy: Source, members: Sequence[Source], restore: Plan, undo: Plan) -> bool:
+    if not (0 < copy.created_s <= _planned_s(restore) and copy.written_s <= _planned_s(undo)):
+        return False
+    # etcd writes to the old data until the restore stops it, unless it has no quorum.
+    is_idle_member = not restore.had_quorum and any(copy.created_s == member.created_s for member in members)
+    return copy.written_s >= _planned_s(restore) or is_idle_member
+
+
+def _has_returned_data(member: Source, restore: Plan, undo: Plan) -> bool:
+    if undo.is_edited_rollback:  # it creates new directories
+        return _planned_s(undo) <= member.created_s <= _planned_s(undo) + _ROLLBACK_S
+    return 0 < member.created_s <= _planned_s(restore)
+
+
+def _planned_s(plan: Plan) -> float:
+    return parse_timestamp(plan.made_at_utc) or 0

@@ -51,7 +51,7 @@ def still_open(
 
 
 def _with_found_records(disks: Iterable[MovedDisk], attachments: Sequence[LiveAttachment]) -> Iterator[MovedDisk]:
-    """Drop the disks whose driver does not attach by its records: see `core.applications.drivers`."""
+    """Drop the disks whose driver does not attach by its records: see `core.applications.attachments`."""
     attaching = {record.driver for record in attachments if record.has_finalizer} - {LONGHORN}
     bare = {record.driver for record in attachments if record.is_attached and record.has_finalizer is False}
     others = (bare - attaching) | {LONGHORN}

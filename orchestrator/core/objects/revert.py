@@ -1,15 +1,16 @@
 """Plan the write that reverts an action's change in a live object, and leaves every other field as it is."""
 
-from collections.abc import Collection, Mapping, Sequence
+import json
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from orchestrator.core.hosts.api_calls import ApiResponse
-from orchestrator.core.objects.apply_records import managers_of, reverted_managers, with_last_applied
 from orchestrator.core.objects.compare import volume_conflict
 from orchestrator.core.objects.owners import live_uid, owner_references
 from orchestrator.core.objects.recovery import VOLUMES, WRITE_ACTIONS, RecoveryAction, RecoveryItem, Reversal
 from orchestrator.core.objects.sanitize import (
+    LAST_APPLIED_ANNOTATION,
     SYSTEM_ANNOTATIONS,
     annotations_of,
     manifest_for_apply,
@@ -27,6 +28,7 @@ Json = Any
 Object = Mapping[str, Json]
 Step = tuple[Object, Object]
 """An object before and after a write."""
+_FieldPath = tuple[str, ...]
 _REVERTED_METADATA = ("annotations", "finalizers", "labels", "ownerReferences")
 _UNREVERTED_PARTS = ("apiVersion", "status")
 ONLY_BY_NAME = {
@@ -71,7 +73,7 @@ def plan_revert(edited: EditedObject, shape: Shape, atomic_path: str | None = No
     before, lost_between = _without_steps(edited.target.steps, shape)
     merge = revert(before, _content(last), _content(live), shape, atomic_path=atomic_path)
     value = _with_content(live, merge.value) if merge.fields else live
-    value = with_last_applied(value, first, last, shape)
+    value = _with_last_applied(value, first, last, shape)
     if value == live:
         return RecoveryItem(edited.key, RecoveryAction.SAME)
     fields = {one.path: one for one in (*merge.fields, *lost_between)}
@@ -82,7 +84,7 @@ def plan_revert(edited: EditedObject, shape: Shape, atomic_path: str | None = No
     if harm := _harm(edited.key, value, live, edited.owner_uids):
         # The conflicts are kept, because a merge with the schema may do no harm.
         return RecoveryItem(edited.key, RecoveryAction.CONFLICT, harm, reversal=replace(reversal, fields=()))
-    managers = reverted_managers(managers_of(first), managers_of(last), managers_of(live))
+    managers = _reverted_managers(_managers_of(first), _managers_of(last), _managers_of(live))
     item = RecoveryItem(edited.key, RecoveryAction.REPLACE, value=value, managed_fields=managers, reversal=reversal)
     kept = [one.path for one in field_reverts(_content(first), merge.value)]
     if kept and merge.fields:
@@ -147,10 +149,10 @@ def rebase(item: RecoveryItem, fresh: ApiResponse, shape: Shape) -> RecoveryItem
     value = _with_content(fresh.body, merge.value)
     if item.key.resource == VOLUMES and (harm := volume_conflict(value, fresh.body)):
         return RecoveryItem(item.key, RecoveryAction.CONFLICT, harm)
-    managers = item.managed_fields and reverted_managers(
-        item.managed_fields, managers_of(base), managers_of(fresh.body)
+    managers = item.managed_fields and _reverted_managers(
+        item.managed_fields, _managers_of(base), _managers_of(fresh.body)
     )
-    value = with_last_applied(value, item.value, base, shape)
+    value = _with_last_applied(value, item.value, base, shape)
     return replace(item, value=value, managed_fields=managers, reversal=replace(item.reversal, base=fresh.body))
 
 
@@ -211,3 +213,58 @@ def _with_content(live: Object, content: Object) -> Object:
     metadata |= {name: part for name, part in reverted.items() if part}
     parts = {name: live[name] for name in _UNREVERTED_PARTS if name in live}
     return {**content, **parts, "metadata": metadata}
+
+
+def _with_last_applied(value: Object, before: Object, after: Object, shape: Shape) -> Object:
+    """Revert kubectl's copy of the manifest: the next `kubectl apply` removes a field only if the copy has it."""
+    old, new, live = (annotations_of(one).get(LAST_APPLIED_ANNOTATION, "") for one in (before, after, value))
+    if old in (new, live):
+        return value
+    text = old
+    if live != new:
+        try:
+            merge = revert(json.loads(old), json.loads(new), json.loads(live), shape)
+        except ValueError:
+            return value
+        if not merge.fields:
+            return value
+        text = json.dumps(merge.value, separators=(",", ":"), sort_keys=True) + "\n"
+    annotations = annotations_of(value) | {LAST_APPLIED_ANNOTATION: text}
+    if not text:
+        del annotations[LAST_APPLIED_ANNOTATION]
+    return {**value, "metadata": {**value["metadata"], "annotations": annotations}}
+
+
+def _managers_of(value: Object) -> Sequence[Object]:
+    return value["metadata"].get("managedFields") or ()
+
+
+def _reverted_managers(before: Sequence[Object], after: Sequence[Object], live: Sequence[Object]) -> tuple[Object, ...]:
+    """Return the `managedFields` with which the next server-side apply does not conflict with the undo."""
+    entries = {_manager_name(entry): entry for entry in (*before, *live)}
+    if not any(entry.get("operation") == "Apply" for entry in entries.values()):
+        return ()
+    old, new, present = map(_owned_paths, (before, after, live))
+    owned: dict[str, Json] = {}
+    for path in sorted((present - (new - old)) | (old - new)):
+        branch = owned
+        for name in path:
+            branch = branch.setdefault(name, {})
+    return tuple({**entries[name], "fieldsV1": fields} for name, fields in owned.items() if fields)
+
+
+def _manager_name(entry: Object) -> str:
+    return f"{entry.get('manager')} {entry.get('operation')} {entry.get('subresource') or ''}"
+
+
+def _owned_paths(entries: Sequence[Object]) -> set[_FieldPath]:
+    """Return a path for each owned field, which starts with the name of its manager."""
+    return set(_leaves({_manager_name(entry): entry.get("fieldsV1") for entry in entries}))
+
+
+def _leaves(tree: Object) -> Iterator[_FieldPath]:
+    for name, branch in tree.items():
+        if branch:
+            yield from ((name, *path) for path in _leaves(branch))
+        else:
+            yield (name,)

@@ -358,7 +358,7 @@ async def test_data_that_was_moved_aside_is_found(scene: Scene) -> None:
 @full
 async def test_earlier_installation_is_taken_only_if_it_is_named(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orchestrator.app.salvage.command.RootCaReader", lambda: Mock(bundle=b"CA", sha256="0"))
-    monkeypatch.setattr("orchestrator.app.salvage.advice.find_foreign", AsyncMock(return_value=["found"]))
+    monkeypatch.setattr("orchestrator.app.salvage.command.find_foreign", AsyncMock(return_value=["found"]))
     scene.member().parent.rename(scene.root / "master-1/etcd.old")
     with pytest.raises(RefusedError, match="another CA") as raised:
         await scene.salvage()

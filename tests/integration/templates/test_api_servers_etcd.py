@@ -14,7 +14,7 @@ from harness.kubernetes_objects import object_bytes
 from orchestrator.core.checks.etcd_endpoints import check_etcd_endpoints
 from orchestrator.core.diagnosis.advice import diagnose
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
-from orchestrator.core.diagnosis.observations.master_leases import read_master_leases
+from orchestrator.core.diagnosis.observations.host_health import read_master_leases
 from orchestrator.core.diagnosis.queries import host_health_queries
 from orchestrator.core.diagnosis.verdict import Remedy
 from orchestrator.core.hosts.etcd_urls import etcd_url_values, read_etcd_answers

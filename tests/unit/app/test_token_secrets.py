@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
 from orchestrator.adapters.objects.at_rest import parse_keys
-from orchestrator.app.session.token_secrets import check_token_secrets
+from orchestrator.app.session.snapshot_checks import check_token_secrets
 from orchestrator.core.model.outcome import Output
 from orchestrator.kubernetes.contents import Encryption
 from orchestrator.kubernetes.outline_store import OutlineStore

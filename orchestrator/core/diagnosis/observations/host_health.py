@@ -7,19 +7,18 @@ from dataclasses import dataclass, field
 
 from orchestrator.core import timeouts
 from orchestrator.core.diagnosis.observations.api_trial import ApiTrial, read_api_trial, trial_values
-from orchestrator.core.diagnosis.observations.master_leases import MasterLeases, read_master_leases
 from orchestrator.core.diagnosis.observations.symptoms import wal_directory
 from orchestrator.core.hosts.completion import find_kubeconfig
 from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.kubelet import ControlPlaneComponent
-from orchestrator.core.hosts.network import api_addresses
+from orchestrator.core.hosts.network import api_addresses, is_address
 from orchestrator.core.hosts.queries import client_values, parse_http
 from orchestrator.core.hosts.start_requirements import KUBELET_KUBECONFIG
 from orchestrator.core.hosts.trust import Certificate, parse_certificates
 from orchestrator.core.inventory.inventory import Host
 from orchestrator.core.model.call import Script
 from orchestrator.core.text import printable, to_int
-from orchestrator.etcd.members import ResponseError, parse_range
+from orchestrator.etcd.members import LeaseTime, ResponseError, parse_lease_time, parse_range
 from orchestrator.etcd.versions import printed_version
 from orchestrator.kubernetes.fields import ObjectError
 from orchestrator.kubernetes.leases import read_lease_expiry
@@ -31,6 +30,9 @@ _SLOW_SYNC_S = 0.5
 """Half of etcd's default election timeout."""
 _REPLACED_FILE = re.compile(r"^(\S{1,30}) ([1-9][0-9]{0,8}) (/.{0,300})$", re.MULTILINE)
 _MAX_REPLACED_FILES = 50
+_MAX_LEASES = 20
+_LONG_LEASE_S = 3600
+_OVERDUE_LEASE_S = 60
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,3 +203,41 @@ def _is_held(response: str, now_s: int) -> bool | None:
         if now_s and (pairs := parse_range(parse_http(response).body).kvs):
             return read_lease_expiry(pairs[0].value) >= now_s
     return None
+
+
+@dataclass(frozen=True, slots=True)
+class MasterLeases:
+    """``lasting`` has the address of each key that will not expire. It is None if etcd did not show the keys.
+
+    Each API server writes its address to `masterleases` every 10 s, with a lease of 15 s, and the Service `kubernetes`
+    lists the addresses of all keys (Kubernetes, pkg/controlplane/reconcilers/lease.go). A tool that copies keys can
+    lose the lease.
+    """
+
+    lasting: tuple[str, ...] | None
+
+
+def read_master_leases(facts: Mapping[str, str]) -> MasterLeases | None:
+    """Parse the output of `lib/etcd/master_leases.sh`. Return None if the host was not queried."""
+    if "master_leases" not in facts:
+        return None
+    try:
+        pairs = parse_range(parse_http(facts["master_leases"]).body).kvs
+    except ResponseError:
+        return MasterLeases(None)
+    stuck = set()
+    for line in facts.get("master_lease_times", "").splitlines()[:_MAX_LEASES]:
+        with suppress(ResponseError):
+            lease = parse_lease_time(line)
+            if _will_not_expire(lease):
+                stuck.add(lease.id)
+    never_expiring = {0, *stuck}  # 0 stands for no lease
+    keys = (pair.key for pair in pairs if pair.lease in never_expiring)
+    names = (key.decode(errors="replace").partition("/masterleases/")[2] for key in keys)
+    return MasterLeases(tuple(filter(is_address, names))[:_MAX_LEASES])
+
+
+def _will_not_expire(lease: LeaseTime) -> bool:
+    is_unknown_to_etcd = not lease.granted_s
+    # During an election, any lease can report an infinite remaining TTL, so only the granted TTL is reliable.
+    return is_unknown_to_etcd or lease.granted_s > _LONG_LEASE_S or lease.remaining_s < -_OVERDUE_LEASE_S

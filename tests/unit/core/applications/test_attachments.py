@@ -3,7 +3,7 @@ from random import Random
 
 import pytest
 
-from orchestrator.core.applications.drivers import attaches_by_record
+from orchestrator.core.applications.attachments import attaches_by_record
 from orchestrator.core.applications.failures import ForecastFailures
 from orchestrator.core.applications.forecast import forecast_applications
 from orchestrator.core.applications.later_moves import forecast_later_moves

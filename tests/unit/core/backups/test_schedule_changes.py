@@ -32,7 +32,7 @@ UPLOAD = "--upload 'store $NAME'"
 
 
 def parse(options):
-    """Return the settings and the names of the options, as `cli/schedule.py` does."""
+    """Return the settings and the names of the options, as `cli/backup.py` does."""
     typed = choices_of(f"backup schedule -i c.yml {options}").options
 
     def value(name, default=""):

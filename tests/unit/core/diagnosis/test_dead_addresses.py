@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from orchestrator.core.diagnosis.dead_addresses import check_master_leases
-from orchestrator.core.diagnosis.observations.master_leases import read_master_leases
+from orchestrator.core.diagnosis.observations.host_health import read_master_leases
 from tests.support.builders import altered, masters
 from tests.support.observations import observations
 
