@@ -19,8 +19,13 @@ lazy from orchestrator.adapters.screen.reporters import stderr_console, stdout_c
 lazy from orchestrator.adapters.stores.age import read_public_keys
 lazy from orchestrator.adapters.stores.codec import make_codec_options
 lazy from orchestrator.app.backups import listing, schedules
-lazy from orchestrator.app.backups.copy_status import evaluate_copy_for_nagios, show_copy_status
-lazy from orchestrator.app.backups.status import StatusRequest, evaluate_for_nagios, show_status
+lazy from orchestrator.app.backups.status import (
+    StatusRequest,
+    evaluate_copy_for_nagios,
+    evaluate_for_nagios,
+    show_copy_status,
+    show_status,
+)
 lazy from orchestrator.app.backups.take import BackupRequest, take_backup
 lazy from orchestrator.app.session.session import Session
 lazy from orchestrator.cli.choices import typed_choices

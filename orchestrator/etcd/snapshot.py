@@ -63,7 +63,6 @@ class FileDigest:
     """The sha256 of a whole file, and whether its trailer matches the bytes before it."""
 
     sha256: str
-    body_bytes: int  # size without the trailer
     hashed: bool  # the file's size implies a trailer
     intact: bool  # the trailer is the sha256 of the rest; False without a trailer
 
@@ -161,7 +160,7 @@ def hash_file(buffer: memoryview, progress: keyspace.ReportBytes | None = None) 
             progress(end)
     intact = hashed and running.digest() == bytes(buffer[body:])
     running.update(buffer[body:])
-    return FileDigest(running.hexdigest(), body, hashed, intact)
+    return FileDigest(running.hexdigest(), hashed, intact)
 
 
 def read_snapshot(

@@ -133,9 +133,9 @@ class LiveReporter:
             table.add_row(line.host, Text.assemble(step, _status_text(line, reason, now_s)), elapsed)
         for host, reason in list(barrier_reasons.items())[:SHORT_VIEW_LINES]:
             table.add_row(host, Text(f"waiting: {reason}", style=_STYLES[WAITING]), "")
-        return Group(self._heading(now_s), table, *summary)
+        return Group(self._heading(), table, *summary)
 
-    def _heading(self, now_s: float) -> Text:
+    def _heading(self) -> Text:
         total = format_duration(self._clock.steady_time() - self._started_at_s)
         if not self._board.phase_name:
             return Text(f"{total} since the start", style="dim")

@@ -152,7 +152,7 @@ def _print_phase_titles(console: Console, plan: Plan) -> None:
         rows = [(render.phase_heading(plan, phase), printable(title)), *(("", text) for text in details)]
         print_columns(console, rows, (width,))
         if plan.kind is PlanKind.FINISH and phase is plan.phases[-1]:
-            steps = [(render.describe_hosts(plan, row.hosts), row.title) for row in step_words.step_rows(plan, phase)]
+            steps = [(render.describe_hosts(plan, row.hosts), row.title) for row in step_words.step_rows(phase)]
             print_columns(console, steps, indent=4)
 
 
@@ -181,7 +181,7 @@ def _print_no_return(console: Console) -> None:
 def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int, widths: tuple[int, int]) -> None:
     console.print()
     print_columns(console, [(Text(render.phase_heading(plan, phase), "bold"), phase.title)], indent=0)
-    steps = [(render.describe_hosts(plan, row.hosts), row.name, row.title) for row in step_words.step_rows(plan, phase)]
+    steps = [(render.describe_hosts(plan, row.hosts), row.name, row.title) for row in step_words.step_rows(phase)]
     if not verbose:
         print_columns(console, [(hosts, description) for hosts, _, description in steps], widths[:1])
     elif console.width - sum(widths) < MIN_STEP_TEXT_WIDTH:
@@ -200,7 +200,7 @@ def _print_phase(console: Console, plan: Plan, phase: Phase, verbose: int, width
 
 def _column_widths(plan: Plan) -> tuple[int, int]:
     """Return the widths of the host and step columns, so that they align in all phases."""
-    rows = [*step_words.step_rows(plan, phase) for phase in plan.phases]
+    rows = [*step_words.step_rows(phase) for phase in plan.phases]
     hosts_width = max((len(render.describe_hosts(plan, row.hosts)) for row in rows), default=0)
     return min(hosts_width, MAX_COLUMN_WIDTH), min(max((len(row.name) for row in rows), default=0), MAX_COLUMN_WIDTH)
 

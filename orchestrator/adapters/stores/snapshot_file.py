@@ -52,7 +52,7 @@ def open_snapshot(
 def open_database(path: Path, *consumers: KeyConsumer) -> ParsedSnapshot:
     """Read a member's own database. It has no sha256 to verify, so its facts have none. Raises as `open_snapshot`."""
     buffer = map_file(path)
-    digest = FileDigest(sha256="", body_bytes=len(buffer), hashed=False, intact=False)
+    digest = FileDigest(sha256="", hashed=False, intact=False)
     return read_snapshot(buffer, *consumers, allow_unhashed=True, get_digest=lambda: digest)
 
 

@@ -1,17 +1,31 @@
-"""The `backup status` command. It lists the backups and queries the masters, but reads no snapshot."""
+"""The `backup status` command. It lists the backups and queries the masters, but reads no snapshot.
+
+With a LOCATION, it needs no inventory, host or key, unless that location is on a master.
+"""
 
 import asyncio
+import posixpath
 import secrets
 from copy import replace
 from dataclasses import dataclass
 from pathlib import Path
 
+from orchestrator.adapters.clock import SystemClock
 from orchestrator.adapters.stores.atomic_file import atomic_file
+from orchestrator.adapters.stores.listing import list_cluster_files
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.session import Session
-from orchestrator.app.sources.catalog import find_untrusted, list_directories, query_schedules
+from orchestrator.app.sources.catalog import (
+    find_untrusted,
+    list_directories,
+    query_schedules,
+    search_backups,
+    wal_archive_at,
+)
+from orchestrator.app.sources.locations import open_directory
+from orchestrator.core.backups.archive_choice import newest_archives
 from orchestrator.core.backups.catalog import StoredBackup
-from orchestrator.core.backups.locations import HostLocation
+from orchestrator.core.backups.locations import HostLocation, parse_location
 from orchestrator.core.backups.rebuild_status import evaluate_rebuild
 from orchestrator.core.backups.schedules import backup_directory, member_values
 from orchestrator.core.checks.rebuild.move import ONLY_KUBEADM_MOVES, find_move_obstacle
@@ -19,11 +33,19 @@ from orchestrator.core.hosts.host_facts import HostFacts
 from orchestrator.core.hosts.parse_member import parse_live_member, parse_trust
 from orchestrator.core.hosts.rebuild.lost_cluster import LostMaster
 from orchestrator.core.model.fact_blocks import parse_facts
-from orchestrator.core.monitor.problem import Level
+from orchestrator.core.monitor.copy import AgeLimits, BackupCopy, choose_latest, evaluate_copy
+from orchestrator.core.monitor.problem import Level, Problem
 from orchestrator.core.monitor.state import BackupState
 from orchestrator.core.monitor.verdict import evaluate_backups, with_age_limit
 from orchestrator.core.plans.steps import query_script
-from orchestrator.core.report.backups.monitoring import NagiosResult, nagios_result, prometheus_metrics
+from orchestrator.core.report.backups.copy_status import CopyStatus
+from orchestrator.core.report.backups.monitoring import (
+    NagiosResult,
+    copy_metrics,
+    copy_nagios_result,
+    nagios_result,
+    prometheus_metrics,
+)
 from orchestrator.core.report.backups.status import ScheduleStatus
 from orchestrator.core.text import join_names
 from orchestrator.core.times import parse_period
@@ -59,7 +81,7 @@ async def read_schedule_status(metrics_file: Path | None, session: Session) -> S
         state = replace(state, unread={host: reason for host, reason in state.unread.items() if host in masters})
     status = ScheduleStatus(state, evaluate_backups(state), rebuild)
     if metrics_file:
-        write_metrics(metrics_file, prometheus_metrics(status))
+        _write_metrics(metrics_file, prometheus_metrics(status))
     return status
 
 
@@ -122,7 +144,7 @@ async def evaluate_for_nagios(request: StatusRequest, session: Session) -> Nagio
     return nagios_result(status, warn_after_s=warn_s, critical_after_s=critical_s)
 
 
-def write_metrics(path: Path, text: str) -> None:
+def _write_metrics(path: Path, text: str) -> None:
     """Replace a metrics file atomically, so that a metrics collector never reads a partial file.
 
     Raises OrchestratorError.
@@ -134,3 +156,47 @@ def write_metrics(path: Path, text: str) -> None:
             file.write(text.encode())
     except OSError as error:
         raise OrchestratorError(f"cannot write {path}: {error.strerror}") from error
+
+
+async def show_copy_status(request: StatusRequest, session: Session) -> CopyStatus:
+    """Return a result for an unreadable copy too, so that the metrics say so."""
+    assert request.place is not None
+    limits = AgeLimits(parse_period(request.warn_after), parse_period(request.critical_after))
+    now_s = int(SystemClock().time())
+    try:
+        found = await _read_copy(request.place, now_s, session)
+    except OrchestratorError as error:
+        found = Problem(Level.UNKNOWN, "", error.message, (error.next_step,) if error.next_step else ())
+    if isinstance(found, Problem):
+        status = CopyStatus(request.place, now_s, None, (found,))
+    else:
+        status = CopyStatus(request.place, now_s, found, evaluate_copy(request.place, found, limits))
+    if request.metrics_file:
+        _write_metrics(request.metrics_file, copy_metrics(status))
+    return status
+
+
+async def evaluate_copy_for_nagios(request: StatusRequest, session: Session) -> NagiosResult:
+    try:
+        status = await show_copy_status(request, session)
+    except OrchestratorError as error:
+        return NagiosResult.of(Level.UNKNOWN, error.message)
+    return copy_nagios_result(status)
+
+
+async def _read_copy(place: str, now_s: int, session: Session) -> BackupCopy | Problem:
+    location = parse_location(place)
+    cluster = await session.cluster(needs=[location.host]) if isinstance(location, HostLocation) else None
+    backups = (await search_backups(location, cluster, "")).backups_of("")
+    latest = choose_latest(place, backups, now_s)
+    if isinstance(latest, Problem):
+        return latest
+    assert latest.metadata is not None
+    if subdirectory := posixpath.dirname(latest.file):  # as under a prefix that has the date
+        location = location.child(subdirectory)
+    async with open_directory(location, cluster) as directory:
+        files = await list_cluster_files(directory, latest.metadata.cluster)
+    archive = await wal_archive_at(location, cluster, backups)
+    if not isinstance(location, HostLocation):  # `cp -r` and `aws s3 sync` date a segment hours after its last write
+        archive = replace(archive, has_file_times=False)
+    return BackupCopy(latest, backups, archive, newest_archives(files, [latest.metadata.cluster]), now_s)

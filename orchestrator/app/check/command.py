@@ -25,7 +25,7 @@ from orchestrator.app.session.session import Session
 from orchestrator.app.session.snapshot_checks import check_objects
 from orchestrator.app.session.snapshot_scan import SnapshotScan, scan_snapshot
 from orchestrator.app.snapshots import SnapshotRequest, load_snapshot
-from orchestrator.app.sources.catalog import list_directories, query_schedules
+from orchestrator.app.sources.catalog import list_directories, query_schedules_if_possible
 from orchestrator.core.backups.cluster_schedule import find_missing_schedule
 from orchestrator.core.checks.agreement import check_agreement, check_configured_version
 from orchestrator.core.checks.origin import is_of_these_masters
@@ -164,10 +164,8 @@ async def _prepare_advice(
         readings = await read_candidates(draft.candidates, observations, request.identity, named, session)
         return replace(observations, readings=readings)
     if draft.verdict.follow_up is FollowUp.BACK_UP and observations.schedules is None:
-        answer = await optional(query_schedules(await session.cluster(needs=())), reading_s(0))
-        if isinstance(answer, Unavailable):
-            session.reporter.note(f"the backup schedules were not read: {answer.reason}")
-        else:
+        answer = await query_schedules_if_possible(await session.cluster(needs=()))
+        if answer is not None:
             schedules, _ = answer
             return replace(observations, schedules=schedules)
     return observations
@@ -198,9 +196,8 @@ async def _advise_on_schedule(
         return diagnosis, ()
     schedules = observations.schedules
     if schedules is None:
-        answer = await optional(query_schedules(cluster), reading_s(0))
-        if isinstance(answer, Unavailable):
-            cluster.reporter.note(f"the backup schedules were not read: {answer.reason}")
+        answer = await query_schedules_if_possible(cluster)
+        if answer is None:
             return diagnosis, ()
         schedules, _ = answer
     missing = find_missing_schedule(cluster.inventory, schedules)

@@ -16,6 +16,7 @@ from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, unchecked, warn
 from orchestrator.core.model.plan import Step
 from orchestrator.core.model.step_name import StepName
+from orchestrator.core.objects.dependencies import WEBHOOK_RESOURCES
 from orchestrator.core.plans.join.webhook_pass import (
     FIRST_MINOR_WITH_CONDITIONS,
     WebhookPass,
@@ -29,7 +30,6 @@ from orchestrator.distros.rebuild.kubeadm_archive import ArchivedFiles
 from orchestrator.etcd.versions import minor_version
 from orchestrator.kubernetes.store import StoredObject
 
-_CONFIGURATIONS = ("mutatingwebhookconfigurations", "validatingwebhookconfigurations")
 _WRITING_STEPS = (StepName.API_FORGET, StepName.API_REGISTER, StepName.API_ADDRESSES)
 
 
@@ -51,7 +51,7 @@ async def pass_webhooks(
 
 async def propose_pass(cluster: Cluster, scan: SnapshotScan, files: ArchivedFiles) -> tuple[WebhookPass, list[Finding]]:
     """Return the bypass for machines that cannot reach webhooks, and findings for the webhooks it does not cover."""
-    stored = await read_objects(cluster, scan, _CONFIGURATIONS)
+    stored = await read_objects(cluster, scan, WEBHOOK_RESOURCES)
     objects = list(decode_objects(stored))
     findings = await _check_conversions(cluster, scan)
     if len(objects) < len(stored):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from orchestrator.adapters.replay.segments import find_local_sources
 from orchestrator.adapters.stores.directory import find_other_writer
-from orchestrator.adapters.stores.wal_copy import list_wal_copy
+from orchestrator.adapters.stores.wal_archive import list_wal_copy
 from orchestrator.app.session.local_snapshot import ReadableSnapshot
 from orchestrator.app.session.session import Session
 from orchestrator.app.sources.locations import open_directory

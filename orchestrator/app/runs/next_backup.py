@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from orchestrator.app.session.cluster import Cluster
 from orchestrator.app.session.optional import Unavailable, optional
-from orchestrator.app.sources.catalog import query_schedules
+from orchestrator.app.sources.catalog import query_schedules, query_schedules_if_possible
 from orchestrator.core.backups.cluster_schedule import MissingSchedule, find_missing_schedule, installed_settings
 from orchestrator.core.inventory.host_commands import suggest_on_host
 from orchestrator.core.model.plan import Plan, PlanKind
@@ -51,9 +51,8 @@ async def look_for_missing_schedule(cluster: Cluster, plan: Plan) -> MissingSche
     is_rebuild = plan.kind is PlanKind.RESTORE and plan.rebuild is not None
     if not is_rebuild and plan.kind is not PlanKind.JOIN:
         return None
-    answer = await optional(query_schedules(cluster), reading_s(0))
-    if isinstance(answer, Unavailable):
-        cluster.reporter.note(f"the backup schedules were not read: {answer.reason}")
+    answer = await query_schedules_if_possible(cluster)
+    if answer is None:
         return None
     schedules, unread = answer
     if is_rebuild and not unread and installed_settings(cluster.inventory, schedules) is None:

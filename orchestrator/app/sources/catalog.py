@@ -57,6 +57,7 @@ from orchestrator.core.backups.schedules import backup_directory, schedule_file_
 from orchestrator.core.backups.wal_archive import WalArchive, parse_archive
 from orchestrator.core.plans.steps import query_script
 from orchestrator.core.text import format_utc, group_reasons, join_names, printable
+from orchestrator.core.timeouts import reading_s
 from orchestrator.errors import OrchestratorError, RefusedError, UsageError, suggest_command, suggest_retry
 from orchestrator.formats import FormatError
 from orchestrator.ports import Reporter
@@ -185,14 +186,10 @@ async def wal_archive_at(location: Location, cluster: Cluster | None, backups: S
 
 
 async def newest_backup_at(
-    location: Location,
-    name: str,
-    cluster: Cluster | None = None,
-    pick: BackupPicker = newest_good_backup,
-    reporter: Reporter | None = None,
+    location: Location, name: str, cluster: Cluster | None = None, pick: BackupPicker = newest_good_backup
 ) -> tuple[Location, StoredBackup]:
     """Return the newest good backup of the named cluster in a local or remote directory. Raises OrchestratorError."""
-    return _pick_from(await search_backups(location, cluster, name, pick), location, name, cluster, pick, reporter)
+    return _pick_from(await search_backups(location, cluster, name, pick), location, name, cluster, pick, reporter=None)
 
 
 def _pick_from(
@@ -455,6 +452,15 @@ def _warn(reporter: Reporter | None, text: str | None) -> None:
     if text:
         with reporter.suspended() if reporter else nullcontext():
             print_warning(stderr_console(), text)
+
+
+async def query_schedules_if_possible(cluster: Cluster) -> Schedules | None:
+    """Return None after a note, for the advice that a command can do without."""
+    answer = await optional(query_schedules(cluster), reading_s(0))
+    if isinstance(answer, Unavailable):
+        cluster.reporter.note(f"the backup schedules were not read: {answer.reason}")
+        return None
+    return answer
 
 
 async def query_schedules(cluster: Cluster, names: Sequence[str] | None = None) -> Schedules:

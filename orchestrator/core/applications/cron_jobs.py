@@ -14,6 +14,8 @@ decides for a CronJob's run since the snapshot:
 The controller catches up only on the latest slot since a CronJob's last run, within its deadline. So only the last run
 matters, and to record it in the CronJob keeps it from repeating. `jobs` edits a run whose Job the snapshot has.
 
+`decide` is the table. Its evidence is in `job_traces` (the hosts), `job_roles` (the roles) and `reverted_work`.
+
 Source: kubernetes/kubernetes pkg/controller/cronjob/utils.go.
 """
 

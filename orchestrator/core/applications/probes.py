@@ -21,6 +21,7 @@ from orchestrator.core.text import join_names
 from orchestrator.etcd.versions import split_version
 from orchestrator.kubernetes.outline_store import OutlineStore
 from orchestrator.kubernetes.outlines import Outline, as_document, as_mapping
+from orchestrator.kubernetes.parked_pods import has_ended
 from orchestrator.kubernetes.selectors import selects
 
 _FIRST_WITH_SIDECAR_BUG = (1, 35, 0)
@@ -40,7 +41,7 @@ def restartable_nodes(snapshot: OutlineStore, kubelets: Mapping[str, Kubelet]) -
     endpoints = _endpoint_pods(snapshot)
     for name, pod in snapshot.items("Pod"):
         node_name = pod.spec.nodeName
-        if node_name not in labels_by_node or _has_ended(pod):
+        if node_name not in labels_by_node or has_ended(pod):
             continue
         probed = snapshot.get("Pod", name, "PodProbes")
         is_endpoint = endpoints is None or name in endpoints
@@ -60,7 +61,7 @@ def check_sidecars(
         return
     names = []
     for name, pod in snapshot.items("Pod"):
-        if pod.spec.nodeName in nodes and not _has_ended(pod):
+        if pod.spec.nodeName in nodes and not has_ended(pod):
             probed = snapshot.get("Pod", name, "PodProbes")
             if probed is not None and _has_probed_sidecar(probed.spec):
                 names.append(name)
@@ -69,10 +70,6 @@ def check_sidecars(
             f"after its restart, kubelet 1.35.0 to 1.35.3 will not restart a crashed container of {join_names(names)}"
         )
         yield warn(Check.KUBELET_RESTART, "", what, "recreate these pods after the run")
-
-
-def _has_ended(pod: Outline) -> bool:
-    return pod.status.phase in ("Succeeded", "Failed")
 
 
 def _endpoint_pods(snapshot: OutlineStore) -> set[str] | None:

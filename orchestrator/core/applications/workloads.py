@@ -17,7 +17,6 @@ SERVING_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 Readiness = Mapping[tuple[str, str], ReadyWorkload]
 """Ready workloads by kind and `NAMESPACE/NAME`."""
 _REMOVED = "will be deleted, because it is not in the snapshot"
-_TEMPLATE_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 
 
 def ready_workloads(store: OutlineStore, failures: ForecastFailures, known: Readiness | None = None) -> Readiness:
@@ -169,7 +168,7 @@ def _describe_images(forecast_input: ForecastInput, groups: PodGroups, workload:
 
     A runtime may report an image by any of its tags, or by its digest. So the names in the objects take precedence.
     """
-    live_object = forecast_input.live_object(*workload) if workload.kind in _TEMPLATE_KINDS else None
+    live_object = forecast_input.live_object(*workload) if workload.kind in SERVING_KINDS else None
     if live_object and (stored := forecast_input.snapshot.get(*workload)):
         for _, new, old in _pair_images(_images(live_object.spec.template.spec), stored.spec.template.spec):
             if new != old:

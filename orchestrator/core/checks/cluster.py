@@ -18,7 +18,7 @@ from orchestrator.core.inventory.inventory import UNCONTACTED_ROLES, Host, Inven
 from orchestrator.core.model.check_name import Check
 from orchestrator.core.model.finding import Finding, block, on_hosts, unchecked, warn
 from orchestrator.core.model.outcome import Failure, Output
-from orchestrator.core.text import agree, join_names, pluralize, shell_line
+from orchestrator.core.text import agree, bracketed, join_names, pluralize, shell_line
 
 NOT_RESTARTED = "a restore would not restart them"
 
@@ -59,7 +59,7 @@ def _advise_init(inventory: Inventory, unseen: Collection[str], new_file: str, s
     master = next((host for host in inventory.masters if host.name not in unseen), None)
     if master is None or master.jump or master.config not in (None, "none"):  # `init` has no options for these
         return "add the hosts that still exist to the inventory, or repeat `init` as you ran it before"
-    login = f"[{master.address}]" if ":" in master.address else master.address
+    login = bracketed(master.address)
     if master.user:
         login = f"{master.user}@{login}"
     if master.port:

@@ -25,7 +25,7 @@ from orchestrator.core.backups.wal_archive import (
 )
 from orchestrator.core.monitor.problem import Level, Problem
 from orchestrator.core.text import format_duration, format_utc, join_names
-from orchestrator.errors import NextStep, OrchestratorError, suggest_command
+from orchestrator.errors import OrchestratorError, suggest_command
 
 _MAX_LAG_S = 3 * ARCHIVE_PERIOD_S
 """Each master may miss two uploads. docs/monitoring/alerts.yml has the same limit."""
@@ -86,7 +86,7 @@ class BackupCopy:
 
 def choose_latest(place: str, backups: Sequence[StoredBackup], now_s: int) -> StoredBackup | Problem:
     """Return the backup that a restore from this location chooses, or why there is none."""
-    steps = (_suggest_list(place),)
+    steps = (suggest_command("backup list", place),)
     good = [backup for backup in backups if backup.good]
     clusters = sorted({backup.metadata.cluster for backup in good if backup.metadata})
     if not clusters:
@@ -108,12 +108,8 @@ def evaluate_copy(place: str, copy: BackupCopy, limits: AgeLimits) -> tuple[Prob
     return tuple(sorted(problems, key=lambda problem: -problem.level))
 
 
-def _suggest_list(place: str) -> NextStep:
-    return suggest_command("backup list", place)
-
-
 def _check_backups(place: str, copy: BackupCopy, limits: AgeLimits) -> Iterator[Problem]:
-    steps = (_suggest_list(place),)
+    steps = (suggest_command("backup list", place),)
     age = f"the newest good backup is {format_duration(copy.age_s)} old"
     if copy.age_s > limits.critical_after_s:
         what = f"{age}, and --critical-after is {format_duration(limits.critical_after_s)}"

@@ -68,7 +68,6 @@ def find_needs(host: Host, files: Iterable[HostFile], issued: Collection[str] = 
     left_out = sorted(path for path in unsaved if path not in tree)
     containers = {f"{pod.namespace}/{pod.name}": len(pod.containers) for pod in others if pod.keeps_running}
     return HostNeeds(
-        opened=tuple(opened.values()),
         lacking=tuple(lacking),
         optional=tuple(optional),
         left_out=tuple(left_out),

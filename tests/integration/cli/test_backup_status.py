@@ -11,9 +11,8 @@ import yaml
 
 from harness.ports import free_ports
 from harness.s3 import serving_this_process
-from orchestrator.app.backups.copy_status import show_copy_status
 from orchestrator.app.backups.listing import list_backups
-from orchestrator.app.backups.status import StatusRequest
+from orchestrator.app.backups.status import StatusRequest, show_copy_status
 from orchestrator.app.session.session import Session
 from orchestrator.core.backups.wal_archive import merge_coverages
 from tests.integration.cli.command import run_forked

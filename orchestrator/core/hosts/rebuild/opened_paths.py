@@ -67,7 +67,7 @@ class HostNeeds:
     """What one host's archived files need in order to run.
 
     Attributes:
-        lacking: Those of ``opened`` that are neither in the archive nor issued by the run.
+        lacking: The paths that a component opens, and that are neither in the archive nor issued by the run.
         optional: The files that kubelet's unit reads if they exist, and that the archive lacks.
         left_out: The data, logs and system files that static pods outside the control plane mount.
         images: The images of all static pods.
@@ -77,7 +77,6 @@ class HostNeeds:
         balancer_units: Those of haproxy and keepalived whose files are in the archive, though no static pod has them.
     """
 
-    opened: tuple[OpenedPath, ...] = ()
     lacking: tuple[OpenedPath, ...] = ()
     optional: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()

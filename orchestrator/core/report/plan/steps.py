@@ -78,7 +78,7 @@ def _describe_order(phase: Phase) -> str:
     return ""
 
 
-def step_rows(plan: Plan, phase: Phase) -> tuple[StepRow, ...]:
+def step_rows(phase: Phase) -> tuple[StepRow, ...]:
     """Return the table rows of a phase. Steps with the same name and title on several hosts share a row."""
     groups: dict[tuple[str, str], list[Step]] = {}
     for step in phase.all_steps:
@@ -146,7 +146,7 @@ def describe_probe(plan: Plan, probe: Probe) -> str:
         case Evaluator.NODE:
             description = "the host has restarted, and its Node has been Ready since"
         case Evaluator.EXIT:
-            conditions_checked = dict.fromkeys(_describe_query(plan, query.call) for query in probe.looks)
+            conditions_checked = dict.fromkeys(_describe_query(query.call) for query in probe.looks)
             description = f"on {describe_hosts(plan, hosts)}: {'; '.join(conditions_checked)}"
         case _:
             assert_never(probe.judge)
@@ -207,5 +207,5 @@ def _mask_worker_name(workers: set[str], word: str) -> str:
     return f"{name}{equals}WORKER" if value in workers else word
 
 
-def _describe_query(plan: Plan, call: Exec | Script) -> str:
+def _describe_query(call: Exec | Script) -> str:
     return call.question or (call.file if isinstance(call, Script) else f"`{shell_line(call.argv)}` succeeds")

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from harness.s3 import serving_this_process
 from orchestrator.adapters.stores.object_client import StoreTimeouts
 from orchestrator.adapters.stores.objects import ObjectStoreFiles
-from orchestrator.adapters.stores.wal_copy import list_wal_copy
+from orchestrator.adapters.stores.wal_archive import list_wal_copy
 from orchestrator.app.sources.catalog import list_backups_at, newest_backup_at
 from orchestrator.core.backups.catalog import (
     FileFingerprint,
