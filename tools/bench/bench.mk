@@ -3,7 +3,7 @@
 # make bench-services  failed requests to Services: orchestrator, a manual restore, deleting the same pods (ROUNDS, VARIANTS)
 # make bench-disks     downtime of applications whose disks a restore moves back, against Kubernetes' own move
 # make bench-real      outage on real Kubernetes: orchestrator, scripted steps (ROUNDS=1 is a quick try)
-# make bench-disaster  time to a running pod after quorum loss, against a minimal SSH script (MASTERS, DOWN_S, MS; CASE=dead)
+# make bench-disaster  time to a running pod after quorum loss, against a minimal SSH script (MASTERS, DOWN_S, MS; ADDONS=yes; CASE=dead)
 # make bench-wide      many workers behind a bastion, restored over a thin and a fast uplink (WORKERS, MS, MBIT_S)
 # make bench-transfer  copy one file to every master over a slow link: orchestrator, scp, Ansible (SIZE, MBIT_S)
 # make bench-objects   `recover` of 5,000 objects against `kubectl create` (4 minutes)

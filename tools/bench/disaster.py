@@ -5,6 +5,7 @@ is ready. The time runs from the first command until every API server responds t
 Deployment that is created at that moment has a node, and then until it runs on the worker. Like most
 real workers, that one has a DaemonSet with a readiness probe.
 
+    ADDONS    `yes` for the lab with kube-proxy and three workers. It also times a request to the pod's Service.
     CASE      `damaged` for only this case, `dead` for only that of `dead_masters` (both, with three masters)
     MASTERS   number of masters (3)
     DOWN_S    how long the cluster is down before the first command, in seconds (70)
@@ -56,6 +57,7 @@ class Round:
     ready_s: float
     placed_s: float
     running_s: float
+    served_s: float | None
     milestones_s: tuple[float, ...]
 
     @property
@@ -121,11 +123,15 @@ def run_round(bench: Bench, name: str) -> Round:
         placed_s = time.monotonic() - started_s
         first_pod.await_running()
         running_s = time.monotonic() - started_s
+        served_s = None
+        if first_pod.has_service:
+            first_pod.await_served()
+            served_s = time.monotonic() - started_s
         reported = future.result()
     first_pod.remove()
     real.wait(lambda: all(scene.texts(host) == scene.known for host in servers), "the backup's objects")
     scene.wait_pods("kept", 2)
-    return Round(name, ready_s, placed_s, running_s, reported.milestones_s if reported else ())
+    return Round(name, ready_s, placed_s, running_s, served_s, reported.milestones_s if reported else ())
 
 
 def start_probed_agent(real: RealCluster) -> None:
@@ -167,6 +173,9 @@ def compare_with_script(real: RealCluster) -> None:
     print_comparison("first-pod-vs-script", [(result.variant, result.placed_s) for result in results])
     print("\nuntil that pod runs on the worker")
     print_comparison("running-pod-vs-script", [(result.variant, result.running_s) for result in results])
+    if served := [(result.variant, result.served_s) for result in results if result.served_s]:
+        print("\nuntil it has served a request from every worker")
+        print_comparison("served-request-vs-script", served)
     print_parts([result for result in results if result.variant == OURS])
 
 
@@ -189,13 +198,16 @@ def main() -> int:
     if case not in ("", "damaged", "dead"):
         print(f"error: unknown CASE {case} (expected damaged or dead)", file=sys.stderr)
         return 2
-    if os.environ.get("MASTERS", "") not in ("", "3"):
+    has_addons = os.environ.get("ADDONS") == "yes"
+    if has_addons or os.environ.get("MASTERS", "") not in ("", "3"):
         if case == "dead":
             print("error: CASE=dead needs three masters", file=sys.stderr)
             return 2
         case = "damaged"
     try:
-        real = with_masters(replace(RealCluster.from_environment(), layout=kubeadm.LAYOUT))
+        real = RealCluster.from_environment()
+        if not has_addons:
+            real = with_masters(replace(real, layout=kubeadm.LAYOUT))
         keeps_cluster = real.is_up() and case == "damaged"
         real.up()
         if case != "dead":
