@@ -67,7 +67,7 @@ async def _read_database(cluster: Cluster, facts: HostFacts, snapshot: SnapshotF
     size_bytes = facts.volume.database_bytes
     database = f"the database on {facts.host} ({format_size(size_bytes)})"
     cluster.reporter.note(f"reading the live objects from {database}")
-    script = database_query(facts.member.config.member_path)
+    script = database_query(facts.member.config.member_path, needs_header=True)
 
     def show_progress(done_bytes: int) -> None:
         cluster.reporter.transfer_progress(facts.host, done_bytes, size_bytes)

@@ -18,8 +18,9 @@ _TRIES = 5
 _PROGRESS_BYTES = 1 << 20
 
 
-def database_query(member_path: str) -> Script:
-    return Script(file="observe/database.sh", values={"database": f"{member_path}/snap/db"}, timeout_s=COPY_S)
+def database_query(member_path: str, *, needs_header: bool = False) -> Script:
+    values = {"database": f"{member_path}/snap/db", "needs_header": "yes" if needs_header else ""}
+    return Script(file="observe/database.sh", values=values, timeout_s=COPY_S)
 
 
 @asynccontextmanager
