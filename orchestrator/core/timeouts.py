@@ -115,6 +115,9 @@ UNMOUNT_S = 60.0
 PARKED_POLL_S = 1.0
 """The polling interval while waiting for an API server, or for a parked pod's replacement pods to terminate."""
 
+API_POLL_S = 0.2
+"""The interval between queries for a ready API server, before the early restarts. Each query also waits on the host."""
+
 UNREADY_API_S = 30.0
 """How long the run delays the workers' steps while an API server responds but is not ready. kubelet does not wait."""
 

@@ -113,7 +113,7 @@ class Relists:
 
     async def _poll(self, query: Query) -> None:
         while (await self.runner.prober.run_query(query)).exit_code != 0:
-            await self.clock.sleep(timeouts.PARKED_POLL_S)
+            await self.clock.sleep(timeouts.API_POLL_S)
         self._has_api.set()
 
     async def _restart(self, steps: Sequence[Step], phase: Phase) -> None:

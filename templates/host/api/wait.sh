@@ -11,7 +11,7 @@ await_response() { # SECONDS ADDRESS...
     until find_api "$port" "$@" && [ -n "$ready" ]; do
         [ "$(date +%s)" -lt "$deadline" ] || return 1
         if api_keeps_exiting; then return 1; fi
-        sleep 0.5
+        sleep 0.2
     done
 }
 if [ -n "$overlaps" ]; then await=await_response; else await=await_ready; fi

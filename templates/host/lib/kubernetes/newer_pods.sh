@@ -35,11 +35,11 @@ stop_pods_on_ready_node() {
     [ -n "$1" ] || return 0
     stop_pods_promptly "$1" &
     stopper=$!
-    fifths=0
+    polls=0
     while kill -0 "$stopper" 2>/dev/null; do
-        sleep 0.2
-        fifths=$((fifths + 1))
-        if [ $((fifths % 50)) = 0 ]; then renew_node_lease; fi
+        sleep 0.05
+        polls=$((polls + 1))
+        if [ $((polls % 200)) = 0 ]; then renew_node_lease; fi
     done
     wait
 }

@@ -13,10 +13,12 @@ is_alive() { # PID START_TIME: succeeds if that process still runs, and is not a
 }
 read_clock() { IFS=. read -r now_s _ </proc/uptime; }
 wait_for_exit() { # UNTIL_S PID START: fails if the process is still alive after that time since boot.
+    pause_s=0.03 # Most programs exit at once.
     while is_alive "$2" "$3"; do
         read_clock
         [ "$now_s" -le "$1" ] || return 1
-        sleep 0.2
+        sleep "$pause_s"
+        pause_s=0.2
     done
     return 0
 }
