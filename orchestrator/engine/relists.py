@@ -119,7 +119,7 @@ class Relists:
     async def _restart(self, steps: Sequence[Step], phase: Phase) -> None:
         began_s = self.clock.monotonic()
         for batch in self._batches(steps):
-            is_optional = all(map(is_for_stalled_kubelet, batch))  # such steps come last
+            is_optional = all(map(is_for_stalled_kubelet, batch))  # no Service waits for the later steps
             limit_s = timeouts.STALLED_RESTARTS_S if is_optional else timeouts.RELIST_S
             if not self._may_restart or self.clock.monotonic() - began_s > limit_s:
                 return
@@ -150,9 +150,11 @@ class Relists:
 
     def _batches(self, steps: Sequence[Step]) -> Iterator[Sequence[Step]]:
         inventory = self.plan.inventory
-        size = inventory.policies.workers.batch_size(len(inventory.workers))
+        batch_size = inventory.policies.workers.batch_size(len(inventory.workers))
         hosts = {host.name for host in (*inventory.workers, *inventory.hosts_to_stop)}
-        for _, group in groupby(steps, lambda step: step.name):
+        for name, group in groupby(steps, lambda step: step.name):
             same = [step for step in group if step.host in hosts]
+            # A kube-proxy's rules stay in place while it restarts, so batches would only delay the next steps.
+            size = len(hosts) if name == StepName.API_PROXY else batch_size
             for start in range(0, len(same), size):
                 yield same[start : start + size]

@@ -431,6 +431,7 @@ class UnknownCommandError(AssertionError):
 ACTIONS: dict[str, SimScript] = {
     "api/lift.sh": lift,
     "api/leases.sh": release_leases,
+    "api/proxy.sh": true,  # no simulated host runs kube-proxy
     "claim/end_heartbeat.sh": stop_heartbeat,
     "claim/take.sh": take_run_lock,
     "claim/withdraw.sh": withdraw,

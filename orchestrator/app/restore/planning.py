@@ -168,7 +168,7 @@ async def plan_forecast(
         pods = replace(pods, parking=parking, services=effects.services, disk_hosts=disk_hosts)
         if effects.placed and quorum_is_lost(cluster.inventory, facts_by_host):
             kubelets = kubelets_by_node(cluster.inventory, facts_by_host)
-            pods = replace(pods, stalled_nodes=restartable_nodes(effects.placed, kubelets))
+            pods = replace(pods, has_backed_off=True, stalled_nodes=restartable_nodes(effects.placed, kubelets))
     writes = ordered_writes(effects.placement, effects.writes, pods.parking)
     sent, bump = await _prepare_file(session, checked, writes, effects.live, forecast.bump_by)
     findings = (*findings, *check_other_machines(cluster.inventory, sent.contents, checked.prepared.move))

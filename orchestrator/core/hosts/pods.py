@@ -68,7 +68,8 @@ class PodListing:
         parking: Which pods are parked, and on which workers pods stop. None means that they stop on every worker.
         services: The Services whose pods change, or None if that is unknown.
         disk_hosts: The hosts that have CSI volumes.
-        stalled_nodes: After a long outage, the Nodes whose pods stay ready if kubelet restarts.
+        has_backed_off: Whether the API is down, so that its clients will be slow to notice its return.
+        stalled_nodes: After such an outage, the Nodes whose pods stay ready if kubelet restarts.
     """
 
     by_host: Mapping[str, Sequence[HostPod]] = field(default_factory=dict)
@@ -78,6 +79,7 @@ class PodListing:
     parking: Parking | None = None
     services: Sequence[ChangedService] | None = None
     disk_hosts: Collection[str] = ()
+    has_backed_off: bool = False
     stalled_nodes: Collection[str] = ()
 
     def newer_pods(self, host: Host) -> list[HostPod]:

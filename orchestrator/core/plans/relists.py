@@ -1,6 +1,6 @@
 """The steps that make kubelets and kube-proxies relist as soon as the API is ready.
 
-On its own, each of them relists up to two minutes later. Meanwhile, a kube-proxy that has relisted has no endpoint
+On its own, each of them relists up to 90 s later. Meanwhile, a kube-proxy that has relisted has no endpoint
 for a Service whose pods were all replaced, and one that has not routes to terminated pods. So the workers that will
 run those pods restart kubelet first, and then every kube-proxy restarts. The steps only save time: if one is skipped or
 fails, the workers phase reaches the same state.
@@ -11,6 +11,7 @@ fails, the workers phase reaches the same state.
 2. The other kube-proxies restart once the restored DNS is ready or, if DNS is unchanged, once all those Services are.
    If the Services cannot start early, the kube-proxies keep running.
 3. After a lost quorum, every kubelet has backed off and starts no new pod. It restarts where no Service can notice.
+   So has every kube-proxy, which would send that pod no traffic. If no Service's pods change, they restart too.
 """
 
 import math
@@ -89,9 +90,21 @@ class RelistPlanner:
             yield from map(self._dns_step, paused)
             yield from self._proxy_steps(self.inventory.hosts_to_stop)
         yield from steps[count:]
+        if self._are_proxies_only_stalled:
+            yield from self._proxy_steps(self.inventory.workers)
         for node, worker in self._workers.items():
             if node not in nodes and self._is_stalled(worker):
                 yield self._relist_step(worker, is_stalled=True)
+        if self._are_proxies_only_stalled:  # last, because a master first finishes its own steps
+            yield from self._proxy_steps(self.inventory.hosts_to_stop)
+
+    @cached_property
+    def _are_proxies_only_stalled(self) -> bool:
+        """Whether the kube-proxies have backed off, and no Service is known or suspected to depend on a newer pod."""
+        listing = self.pod_listing
+        if not listing.has_backed_off or listing.services is None or listing.services:
+            return False
+        return all(worker.name in listing.by_host for worker in self.inventory.workers)
 
     def _is_stalled(self, worker: Host) -> bool:
         """Return whether kubelet should restart only so that it notices new pods."""

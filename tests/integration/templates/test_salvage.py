@@ -122,6 +122,17 @@ def test_torn_last_record_is_dropped_as_etcd_does(host):
     assert open_snapshot(host.folder / "safety.db").facts.revision == revision
 
 
+def test_database_without_a_header_is_not_sent_to_a_reader_that_needs_one(host):
+    database = host.root / "db"
+    database.write_bytes(b"damage" * 20_000)
+    assert host.look_bytes("observe/database.sh", database=database)
+    refused = host.look("observe/database.sh", database=database, needs_header="yes")
+    assert refused.returncode == 1
+    assert not refused.stdout
+    database.write_bytes(bytes(4112) + bytes.fromhex("edda0ced"))  # the second meta page is enough
+    assert host.look_bytes("observe/database.sh", database=database, needs_header="yes")
+
+
 @ONE_SHELL
 def test_damaged_wal_is_reported_and_database_alone_gives_snapshot(host):
     revision = write_survivor_data(host, Tools(), flush=True)

@@ -24,10 +24,15 @@ def record_restarts(site):
         restarts.append((host.name, call["stalled"]))
         return 0
 
+    async def restart_proxy(world, host, call):
+        restarts.append((host.name, "kube-proxy"))
+        return 0
+
     async def are_pods_ready(*_):
         return 0
 
     site.patch.setitem(ACTIONS, "api/relist.sh", relist)
+    site.patch.setitem(ACTIONS, "api/proxy.sh", restart_proxy)
     site.patch.setitem(PROBES, "workers/are_pods_ready.sh", are_pods_ready)
     kubelet = replace(builders.masters()["master-1"].kubelet, flags={"kubeconfig": "/kubelet.conf"})
     site.kubelets = {worker.name: kubelet for worker in site.world.inventory.workers}
@@ -42,7 +47,9 @@ def test_only_a_lost_quorum_restarts_the_worker_without_a_database(is_lost):
         if is_lost:
             site.destroy_etcd()
         assert (await site.restore()).error is None
-        assert restarts == [(AWAY, "yes")] * is_lost
+        proxies = [(worker.name, "kube-proxy") for worker in site.world.inventory.workers]
+        expected = [*proxies, (AWAY, "yes"), ("master-1", "kube-proxy")]
+        assert restarts == expected * is_lost
         assert "./step api.relist" not in runbook_markdown(site.shown_plan, read_templates(), "restore.md")
 
     simulate(story)
@@ -59,6 +66,6 @@ def test_a_resume_restarts_no_kubelet_of_a_cluster_that_has_served_since():
         assert any(step.name == StepName.API_RELIST for phase in site.shown_plan.phases for step in phase.pod_steps)
         await asyncio.sleep(3600)
         assert (await site.resume()).error is None
-        assert restarts == []
+        assert (AWAY, "yes") not in restarts
 
     simulate(story)

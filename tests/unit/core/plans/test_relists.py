@@ -7,7 +7,7 @@ from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
-from orchestrator.core.model.step_name import StepName
+from orchestrator.core.model.step_name import RELIST_STEPS, StepName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.relists import RelistPlanner
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -119,3 +119,26 @@ OTHER = ChangedService("shop/other", loses_all=False)
 def test_a_kubelet_that_has_backed_off_restarts_last_and_only_if_no_service_can_notice(services, settings, restarts):
     steps = early_steps(*services, **{"stalled": ("worker-1",)} | settings)
     assert steps == early_steps(*services, **settings | {"stalled": ()}) + ["api.relist/worker-1"] * restarts
+
+
+@pytest.mark.parametrize(
+    ("services", "seen", "proxies"),
+    [
+        ((), ("worker-1", "worker-2"), PROXIES),
+        ((), ("worker-1",), []),
+        (None, ("worker-1", "worker-2"), []),
+        ((replace(WEB, nodes=("worker-3",)),), ("worker-1", "worker-2"), []),
+    ],
+)
+def test_after_a_lost_quorum_the_kube_proxies_restart_first_unless_a_newer_pod_may_serve(services, seen, proxies):
+    plan = builders.plan(builders.inventory(restart=Restart.IF_NEEDED))
+    pods = dict.fromkeys((*seen, "master-1"), ())
+    listing = PodListing(
+        pods, {}, parking=Parking(), services=services, has_backed_off=True, stalled_nodes=("worker-1",)
+    )
+    phases = RelistPlanner(plan.inventory, builders.masters() | WORKER_FACTS, KUBLR, plan.run, listing).add_to(
+        plan.phases
+    )
+    steps = [step.id for phase in phases for step in phase.pod_steps if step.name in RELIST_STEPS]
+    on_masters = ["api.proxy/master-1"] if proxies else []
+    assert steps == [*proxies, "api.relist/worker-1", *on_masters]
