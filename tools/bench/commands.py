@@ -23,7 +23,8 @@ from harness.real.loopback import ControlPlane
 from harness.snapshots import BINARIES, ETCD, ETCDUTL
 from orchestrator.adapters.stores.snapshot_file import open_snapshot
 from tools.bench.commands_batch import BATCH_TEAMS, backup_and_plan, batch_table
-from tools.bench.commands_hosts import every_command, measure_on_hosts
+from tools.bench.commands_hosts import measure_on_hosts
+from tools.bench.commands_off_site import with_off_site
 from tools.bench.commands_recording import SHAPES, record_team
 from tools.bench.commands_workload import Files, generate, team_name
 from tools.bench.etcd_replay import measure_etcd
@@ -102,7 +103,7 @@ def measure_sizes(directory: Path, shape: str, sizes: Sequence[int], *, with_hos
     for teams in sizes:
         column = [*measure_on_files(files[teams], SHAPES[shape]), *recoveries[teams]]
         if with_hosts:
-            column += measure_on_hosts(every_command, recording, teams)
+            column += measure_on_hosts(with_off_site, recording, teams)
         columns.append(column)
     return columns
 

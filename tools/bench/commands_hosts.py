@@ -13,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
 import asyncssh
@@ -34,7 +34,8 @@ _BUSY_SHARE = 20
 """One team in this many has had its working day since the backup."""
 _FOLDER = "/var/backups/etcd"
 _OLD_BACKUPS = 720
-_CONFIRMED = ("--confirm", NAME)
+CONFIRMED = ("--confirm", NAME)
+SCHEDULE = ("--wal", "--folder", _FOLDER, "--keep", str(2 * _OLD_BACKUPS), "--override", "schedule-room", *CONFIRMED)
 _INVENTORY = "orchestrator.yml"
 _PAUSED_EXIT_CODE = 10
 
@@ -55,6 +56,8 @@ class Operator:
 
     def __init__(self, cluster: Cluster) -> None:
         self.measurements: list[Measurement] = []
+        self.key = cluster.ssh / "id_ed25519"
+        self.public_key = asyncssh.read_private_key(self.key).export_public_key().decode().strip()
         self._cluster = cluster
         self._master = cluster.masters[0]
 
@@ -91,18 +94,16 @@ class Operator:
         shutil.rmtree(backups)  # later commands would find this backup
 
     async def measure_put_back(self) -> None:
-        key = self._cluster.ssh / "id_ed25519"
-        public_key = asyncssh.read_private_key(key).export_public_key().decode().strip()
-        await self.run("backup", "--to", "archives", "--with-secrets", "--encrypt-to", public_key)
+        await self.run("backup", "--to", "archives", "--with-secrets", "--encrypt-to", self.public_key)
         await self._cluster.run(self._master, f"rm {CERTIFICATES}/ca.crt")
-        await self.measure("put-back", "--from", "archives/", "--identity", str(key), *_CONFIRMED)
+        await self.measure("put-back", "--from", "archives/", "--identity", str(self.key), *CONFIRMED)
 
     async def measure_unfinished_runs(self, *source: str) -> None:
         """Leave a restore unfinished for each command that ends one. The pause for the volumes is during the outage."""
         inventory = yaml.safe_load((self._cluster.laptop / _INVENTORY).read_text())
         inventory.setdefault("policies", {})["volumes"] = "pause"
         (self._cluster.laptop / "pausing.yml").write_text(yaml.safe_dump(inventory))
-        pausing = ("--inventory", "pausing.yml", *_CONFIRMED)
+        pausing = ("--inventory", "pausing.yml", *CONFIRMED)
         restore = ("restore", *source, *pausing)
         unmeasured = Laptop(self._cluster.laptop, sudo_password=None)
 
@@ -112,25 +113,28 @@ class Operator:
             await asyncio.to_thread(unmeasured.json, *restore, code=_PAUSED_EXIT_CODE)
             await self.measure(name, "--volumes-done", *pausing)
 
-    async def measure_jobs(self) -> None:
-        self._write_old_backups()
-        for job, name in (("backup", "backup"), ("wal", "WAL")):
-            before_s = await self._scripts_cpu_s()
-            await self._cluster.run(self._master, f"systemctl start orchestrator-{job}-{NAME}.service")
-            await self._add_scripts(f"a master's {name} job", before_s)
+    async def run_jobs(self, *jobs: str) -> None:
+        """Run the master's scheduled jobs in turn. Starting one that is running only waits for it."""
+        starts = (f"systemctl start orchestrator-{job}-{NAME}.service" for job in jobs)
+        await self._cluster.run(self._master, " && ".join(starts))
 
-    def _write_old_backups(self) -> None:
+    async def measure_jobs(self, name: str, *jobs: str) -> None:
+        before_s = await self._scripts_cpu_s()
+        await self.run_jobs(*jobs)
+        await self._add_scripts(name, before_s)
+
+    def write_old_backups(self) -> None:
         """Give the schedule's backup hourly predecessors. They are hard links, which need no space."""
         folder = host_path(self._cluster.site, self._master, _FOLDER)
         backup = next(folder.glob("*.db"))
-        for hours in range(1, _OLD_BACKUPS):
-            stamp = time.strftime("%Y%m%dt%H%M%Sz", time.gmtime(time.time() - hours * 3600))
-            old = folder / f"{NAME}-{stamp}.db"
+        for name in earlier_names(_OLD_BACKUPS - 1):
+            old = folder / f"{name}.db"
             old.hardlink_to(backup)
             old.with_suffix(".json").write_text(backup.with_suffix(".json").read_text().replace(backup.stem, old.stem))
 
     async def _add_scripts(self, name: str, before_s: float) -> None:
         cpu_s = await self._scripts_cpu_s() - before_s
+        log_progress(f"{cpu_s:.1f} s of CPU: {name}")
         self.measurements.append(Measurement(name, ProcessUsage(wall_s=0, cpu_s=cpu_s, anonymous_bytes=0)))
 
     async def _scripts_cpu_s(self) -> float:
@@ -138,6 +142,13 @@ class Operator:
         stat = await self._cluster.run(self._master, "sleep 1; cat /proc/1/stat")
         user, system = stat.rpartition(")")[2].split()[13:15]
         return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
+
+def earlier_names(count: int) -> Iterator[str]:
+    """Yield the names of the hourly backups before now."""
+    for hours in range(1, count + 1):
+        stamp = time.strftime("%Y%m%dt%H%M%Sz", time.gmtime(time.time() - hours * 3600))
+        yield f"{NAME}-{stamp}"
 
 
 def write_keys(member: etcd.Member, writes: dict[bytes, bytes | None]) -> None:
@@ -165,15 +176,16 @@ async def every_command(cluster: Cluster, recording: Recording, teams: int) -> l
 
     source = ("--snapshot", str(next(cluster.laptop.glob("backups/*.db"))), "--override", "quorum-healthy")
     await operator.measure("plan", *source)
-    await operator.measure("restore", *source, *_CONFIRMED)
+    await operator.measure("restore", *source, *CONFIRMED)
     for name in ("status", "runs", "report"):
         await operator.measure(name)
-    await operator.measure("rollback", "--override", "quorum-healthy", *_CONFIRMED)
-    await operator.measure("finish", *_CONFIRMED)
+    await operator.measure("rollback", "--override", "quorum-healthy", *CONFIRMED)
+    await operator.measure("finish", *CONFIRMED)
 
-    retention = ("--keep", str(2 * _OLD_BACKUPS), "--override", "schedule-room")
-    await operator.measure("backup schedule", "--wal", "--folder", _FOLDER, *retention, *_CONFIRMED)
-    await operator.measure_jobs()
+    await operator.measure("backup schedule", *SCHEDULE)
+    operator.write_old_backups()
+    await operator.measure_jobs("a master's backup job", "backup")
+    await operator.measure_jobs("a master's WAL job", "wal")
     await operator.measure("backup status")
 
     await stop_etcd(cluster)
@@ -183,9 +195,9 @@ async def every_command(cluster: Cluster, recording: Recording, teams: int) -> l
     await cluster.run(master, "systemctl start kublr kublr-kubelet")
     await cluster.wait_healthy(cluster.masters)
     await operator.run("plan", *source, "--out", "saved.plan")
-    await operator.measure("apply", "saved.plan", *_CONFIRMED)
+    await operator.measure("apply", "saved.plan", *CONFIRMED)
     await operator.measure_unfinished_runs(*source)
-    await operator.measure("restart-workers", *_CONFIRMED)
+    await operator.measure("restart-workers", *CONFIRMED)
     await operator.measure_put_back()
     return operator.measurements
 
