@@ -16,6 +16,7 @@ latest after `PAUSED_KUBELET_S`. If the master is late, or `cancel` ends `_dns`,
 """
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -26,7 +27,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Phase, Plan, Query, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, StepName
 from orchestrator.core.runs.parked_pods import planned_queries
-from orchestrator.core.runs.pod_steps import is_for_stalled_kubelet, relist_queues, triggering_pods
+from orchestrator.core.runs.pod_steps import is_for_stalled_client, relist_queues, triggering_pods
 from orchestrator.core.verification.api_queries import API_READY_SCRIPT
 from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.steps import StepRunner
@@ -51,6 +52,7 @@ class Relists:
     _dns: asyncio.Task[None] | None = None
     _is_dns_due: asyncio.Event = field(default_factory=asyncio.Event)
     _has_api: asyncio.Event = field(default_factory=asyncio.Event)
+    _host_locks: dict[str, asyncio.Lock] = field(default_factory=lambda: defaultdict(asyncio.Lock))
 
     def before(self, phase: Phase) -> None:
         """Begin with the api phase. A run that is resumed after that phase comes too late to save any time."""
@@ -94,7 +96,7 @@ class Relists:
                 poll.cancel()
         at_once = [step for step in steps if not triggering_pods(step)]
         if self.runner.prober.started_earlier:  # the cluster may have served since, with pods that the plan never saw
-            at_once = [step for step in at_once if not is_for_stalled_kubelet(step)]
+            at_once = [step for step in at_once if not is_for_stalled_client(step)]
         await asyncio.gather(*(self._restart(queue, phase) for queue in relist_queues(at_once)))
 
     async def _restart_on_release(self, steps: Sequence[Step], phase: Phase) -> None:
@@ -119,7 +121,7 @@ class Relists:
     async def _restart(self, steps: Sequence[Step], phase: Phase) -> None:
         began_s = self.clock.monotonic()
         for batch in self._batches(steps):
-            is_optional = all(map(is_for_stalled_kubelet, batch))  # no Service waits for the later steps
+            is_optional = all(map(is_for_stalled_client, batch))  # such steps come last
             limit_s = timeouts.STALLED_RESTARTS_S if is_optional else timeouts.RELIST_S
             if not self._may_restart or self.clock.monotonic() - began_s > limit_s:
                 return
@@ -127,7 +129,7 @@ class Relists:
                 self._is_dns_due.set()
                 await asyncio.shield(self._dns)
             elif batch[0].name == StepName.API_PROXY:
-                await asyncio.gather(*(self.run_step(step, phase) for step in batch))
+                await asyncio.gather(*(self._run_in_turn(step, phase) for step in batch))
             else:
                 failures = await asyncio.gather(*(self._restart_kubelet(step, phase) for step in batch))
                 if all(failures):
@@ -135,8 +137,12 @@ class Relists:
                 if is_optional and any(failures):
                     return  # the next kubelets may not survive a restart either
 
+    async def _run_in_turn(self, step: Step, phase: Phase) -> str | None:
+        async with self._host_locks[step.host]:  # the first queue's step goes first
+            return await self.run_step(step, phase)
+
     async def _restart_kubelet(self, step: Step, phase: Phase) -> str | None:
-        reason = await self.run_step(step, phase) or await self.runner.await_pods(step)
+        reason = await self._run_in_turn(step, phase) or await self.runner.await_pods(step)
         if reason:
             self.reporter.note(f"warning: {step.host}: {reason}; Services may take longer to recover")
         return reason

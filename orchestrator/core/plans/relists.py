@@ -33,7 +33,14 @@ from orchestrator.core.model.plan import Phase, Probe, Query, Step
 from orchestrator.core.model.script_header import ScriptValues
 from orchestrator.core.model.step_name import PhaseName, StepName
 from orchestrator.core.plans.pod_hints import PodHints
-from orchestrator.core.plans.pods import DROP_INS, STATELESS_LIMIT_S, kubelet_login, kubelet_units, pod_step
+from orchestrator.core.plans.pods import (
+    DROP_INS,
+    STATELESS_LIMIT_S,
+    kubelet_login,
+    kubelet_units,
+    pod_step,
+    stops_service,
+)
 from orchestrator.core.plans.services import managed_units
 from orchestrator.core.plans.workers import pods_ready_query
 
@@ -53,7 +60,7 @@ class RelistPlanner:
 
     def _amend(self, phase: Phase) -> Phase:
         paused = [master for master in self.inventory.hosts_to_stop if self._keeps_dns(master, phase)]
-        early = (*self._early_steps(paused), *self._steps_on_release())
+        early = (*self._stalled_proxy_steps(), *self._early_steps(paused), *self._steps_on_release())
         if not early or phase.barrier is None:
             return phase
         steps = phase.steps
@@ -90,21 +97,33 @@ class RelistPlanner:
             yield from map(self._dns_step, paused)
             yield from self._proxy_steps(self.inventory.hosts_to_stop)
         yield from steps[count:]
-        if self._are_proxies_only_stalled:
-            yield from self._proxy_steps(self.inventory.workers)
         for node, worker in self._workers.items():
             if node not in nodes and self._is_stalled(worker):
                 yield self._relist_step(worker, is_stalled=True)
-        if self._are_proxies_only_stalled:  # last, because a master first finishes its own steps
-            yield from self._proxy_steps(self.inventory.hosts_to_stop)
 
-    @cached_property
-    def _are_proxies_only_stalled(self) -> bool:
-        """Whether the kube-proxies have backed off, and no Service is known or suspected to depend on a newer pod."""
+    def _stalled_proxy_steps(self) -> Iterator[Step]:
+        """Restart no kube-proxy that may route to a newer pod, or that the API may reject.
+
+        Until it has listed the Services, a new kube-proxy fails the health checks of external load balancers.
+        """
         listing = self.pod_listing
         if not listing.has_backed_off or listing.services is None or listing.services:
-            return False
-        return all(worker.name in listing.by_host for worker in self.inventory.workers)
+            return
+        hosts = [
+            host for host in (*self.inventory.workers, *self.inventory.hosts_to_stop) if host.name in listing.by_host
+        ]
+        nodes = {*(listing.known_by_node or ()), *(worker.node for worker in self.inventory.workers)}
+        if nodes.difference(host.node for host in (*hosts, *self.inventory.left_out)):
+            return
+        if any(facts.is_rebuilt for facts in self.facts_by_host.values()):  # its address or keys may have changed
+            return
+        title = "restart kube-proxy, which has backed off during the outage"
+        for host in hosts:
+            has_lost_token = any(pod.name.startswith("kube-proxy-") for pod in listing.newer_pods(host))
+            restarts_anyway = stops_service(self.distro, host, host.units.runtime)
+            if not has_lost_token and not restarts_anyway:
+                values = {**_unit(host), **kubelet_login(host, self.facts_by_host), "stalled": "yes"}
+                yield pod_step(StepName.API_PROXY, host.name, title, values, 0)
 
     def _is_stalled(self, worker: Host) -> bool:
         """Return whether kubelet should restart only so that it notices new pods."""

@@ -27,8 +27,10 @@ def due_steps(plan: Plan, name: StepName, with_replaced_pods: Collection[str]) -
     return [step for step in steps if step.host in hosts]
 
 
-def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
-    """Split off the workers of parked pods, which must not wait until every kube-proxy has restarted."""
+def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step], list[Step]]:
+    """Split the steps, so that no parked pod or stalled kubelet waits until every kube-proxy has restarted."""
+    stalled_proxies = [step for step in steps if step.name == StepName.API_PROXY and is_for_stalled_client(step)]
+    steps = steps[len(stalled_proxies) :]  # they are planned first
     for_services = list(takewhile(lambda step: step.name == StepName.API_RELIST, steps))
     for_parked = []
     for step in steps[len(for_services) :]:
@@ -36,11 +38,11 @@ def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step]]:
             for_parked.append(step)
         else:
             for_services.append(step)
-    return for_services, for_parked
+    return stalled_proxies, for_services, for_parked
 
 
-def is_for_stalled_kubelet(step: Step) -> bool:
-    """Return whether the step restarts kubelet although no pod waits. The host cannot tell when that is pointless."""
+def is_for_stalled_client(step: Step) -> bool:
+    """Return whether the step only ends a back-off. The host cannot tell when that is pointless."""
     return isinstance(step.act, Script) and "stalled" in step.act.values
 
 

@@ -188,6 +188,20 @@ def test_only_kube_proxy_is_restarted(pods):
     assert pods.alive == [False, True]
 
 
+@pytest.mark.parametrize("status", [200, 503])
+def test_a_kube_proxy_that_has_backed_off_restarts_only_if_its_host_reaches_the_api(pods, status):
+    pods.run(1, "kube-system_kube-proxy-x7k2p")
+    (pods.host.root / f"var/log/pods/kube-system_kube-proxy-x7k2p_{UID.format(1)}").mkdir(parents=True)
+    kubeconfig = serve(pods, case=f"*/readyz) echo {status} ;;")
+    pods.rewrite("give_up_s=$((now_s + 30))", "give_up_s=0")
+
+    pods.host.act("api/proxy.sh", kubelet=KUBELET, stalled="yes", node="worker-1", kubeconfig=kubeconfig)
+
+    if status == 200:
+        pods.started[0].wait(10)
+    assert pods.alive == [status != 200]
+
+
 @pytest.mark.parametrize(("stalled", "socket"), [("yes", "kubelet.sock"), ("", "kubelet.sock"), ("yes", "nvidia.sock")])
 def test_a_kubelet_that_has_backed_off_restarts_unless_a_device_plugin_runs(pods, stalled, socket):
     pods.directory(9).mkdir(parents=True)

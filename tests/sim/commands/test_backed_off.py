@@ -48,9 +48,10 @@ def test_only_a_lost_quorum_restarts_the_worker_without_a_database(is_lost):
             site.destroy_etcd()
         assert (await site.restore()).error is None
         proxies = [(worker.name, "kube-proxy") for worker in site.world.inventory.workers]
-        expected = [*proxies, (AWAY, "yes"), ("master-1", "kube-proxy")]
-        assert restarts == expected * is_lost
-        assert "./step api.relist" not in runbook_markdown(site.shown_plan, read_templates(), "restore.md")
+        assert sorted(restarts) == sorted([*proxies, (AWAY, "yes")] * is_lost)
+        runbook = runbook_markdown(site.shown_plan, read_templates(), "restore.md")
+        assert "./step api.relist" not in runbook
+        assert "./step api.proxy" not in runbook
 
     simulate(story)
 
@@ -66,6 +67,6 @@ def test_a_resume_restarts_no_kubelet_of_a_cluster_that_has_served_since():
         assert any(step.name == StepName.API_RELIST for phase in site.shown_plan.phases for step in phase.pod_steps)
         await asyncio.sleep(3600)
         assert (await site.resume()).error is None
-        assert (AWAY, "yes") not in restarts
+        assert restarts == []
 
     simulate(story)

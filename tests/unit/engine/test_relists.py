@@ -14,6 +14,7 @@ from tests.sim.clock import run_in_virtual_time
 from tests.support import builders
 
 BROKEN = "worker-40"
+SLOW = "worker-41"
 STEPS = (
     pod_step(StepName.API_RELIST, "worker-1", "", {}, 0),
     pod_step(StepName.API_PROXY, "worker-1", "", {}, 0),
@@ -36,7 +37,7 @@ def start_times(unready=None, late=(), api_s=5, fails_at_s=None, steps=STEPS, re
 
         async def run_step(step, _):
             started[step.id] = round(now_s() - began_s)
-            await asyncio.sleep(1)
+            await asyncio.sleep(40 if step.host == SLOW else 1)
             return "kubelet exits" if step.host == BROKEN else None
 
         async def run_query(_):
@@ -85,6 +86,13 @@ def test_workers_that_exchange_disks_restart_in_batches_and_only_after_a_release
     assert start_times(steps=steps, unready="kubelet exits") == {"api.relist/worker-1": 5}
     assert start_times(steps=steps, released_s=1000) == {}
     assert start_times(steps=steps, late=("master-3",)) == {}
+
+
+def test_a_kubelet_that_has_backed_off_waits_only_for_its_own_kube_proxy():
+    hosts = ((StepName.API_PROXY, "worker-1"), (StepName.API_PROXY, SLOW), (StepName.API_RELIST, "worker-1"))
+    steps = tuple(pod_step(name, host, "", {"stalled": "yes"}, 0) for name, host in hosts)
+    times_s = start_times(steps=steps, inventory=builders.inventory(1, 41))
+    assert times_s == {"api.proxy/worker-1": 5, f"api.proxy/{SLOW}": 5, "api.relist/worker-1": 6}
 
 
 def test_kubelets_that_have_backed_off_restart_only_briefly_and_until_one_fails():

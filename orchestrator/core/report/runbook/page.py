@@ -35,7 +35,7 @@ from orchestrator.core.report.runbook.files import (
 )
 from orchestrator.core.report.runbook.uploads import copies_directory, copy_name, is_read_from_host
 from orchestrator.core.runs.phases import point_of_no_return
-from orchestrator.core.runs.pod_steps import is_for_stalled_kubelet
+from orchestrator.core.runs.pod_steps import is_for_stalled_client
 from orchestrator.core.text import join_names, pluralize, printable, shell_line
 
 RUNBOOK_TEMPLATE = "report/runbook.md"
@@ -198,7 +198,7 @@ def _phase_blocks(plan: Plan, phase: Phase, copies: Mapping[str, str]) -> Iterat
             yield from (
                 _check_block(last.name, [host]) for host, (*_, last) in steps_by_host.items() if needs_check(last)
             )
-    for step in filterfalse(is_for_stalled_kubelet, phase.pod_steps):  # kubelet relists before a person has typed it
+    for step in filterfalse(is_for_stalled_client, phase.pod_steps):  # kubelet relists before a person has typed it
         yield CommandBlock((step.host,), (f"./step {step.name}",), f"{step.name}: done", "Skip any host that is down.")
     if phase.barrier:
         for host in dict.fromkeys(query.host for query in phase.barrier.looks):

@@ -7,7 +7,7 @@ from orchestrator.core.hosts.pods import HostPod, PodListing
 from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.applications import ChangedService
 from orchestrator.core.model.parking import ParkedPod, Parking, ReplacementPod
-from orchestrator.core.model.step_name import RELIST_STEPS, StepName
+from orchestrator.core.model.step_name import StepName
 from orchestrator.core.plans.master import build_masters
 from orchestrator.core.plans.relists import RelistPlanner
 from orchestrator.core.plans.restore import RestorePlanner, make_strategy
@@ -121,24 +121,37 @@ def test_a_kubelet_that_has_backed_off_restarts_last_and_only_if_no_service_can_
     assert steps == early_steps(*services, **settings | {"stalled": ()}) + ["api.relist/worker-1"] * restarts
 
 
+def stalled_proxies(facts=(), distro=KUBEADM, lost=(), **changes):
+    plan = builders.plan()
+    inventory = builders.inventory(restart=Restart.IF_NEEDED).leave_out(lost)
+    pods = dict.fromkeys(("worker-1", "worker-2", "master-1"), ())
+    listing = replace(PodListing(pods, {}, parking=Parking(), services=(), has_backed_off=True), **changes)
+    facts_by_host = builders.masters() | WORKER_FACTS | dict(facts)
+    phases = RelistPlanner(inventory, facts_by_host, distro, plan.run, listing).add_to(plan.phases)
+    return [step.id for phase in phases for step in phase.pod_steps if step.name == StepName.API_PROXY]
+
+
+def test_after_a_lost_quorum_every_kube_proxy_restarts():
+    assert stalled_proxies() == [*PROXIES, "api.proxy/master-1"]
+    assert stalled_proxies(lost=("master-3",), known_by_node={"master-3": ("uid",)}) == stalled_proxies()
+
+
 @pytest.mark.parametrize(
-    ("services", "seen", "proxies"),
+    "settings",
     [
-        ((), ("worker-1", "worker-2"), PROXIES),
-        ((), ("worker-1",), []),
-        (None, ("worker-1", "worker-2"), []),
-        ((replace(WEB, nodes=("worker-3",)),), ("worker-1", "worker-2"), []),
+        {"by_host": {"worker-1": ()}},
+        {"known_by_node": {"unlisted": ("uid",)}},
+        {"known_by_node": {"worker-2": ("uid",)}, "lost": ("worker-2",)},
+        {"services": None},
+        {"services": (replace(WEB, nodes=("worker-3",)),)},
+        {"facts": {"master-1": replace(HOST, is_rebuilt=True)}},
     ],
 )
-def test_after_a_lost_quorum_the_kube_proxies_restart_first_unless_a_newer_pod_may_serve(services, seen, proxies):
-    plan = builders.plan(builders.inventory(restart=Restart.IF_NEEDED))
-    pods = dict.fromkeys((*seen, "master-1"), ())
-    listing = PodListing(
-        pods, {}, parking=Parking(), services=services, has_backed_off=True, stalled_nodes=("worker-1",)
-    )
-    phases = RelistPlanner(plan.inventory, builders.masters() | WORKER_FACTS, KUBLR, plan.run, listing).add_to(
-        plan.phases
-    )
-    steps = [step.id for phase in phases for step in phase.pod_steps if step.name in RELIST_STEPS]
-    on_masters = ["api.proxy/master-1"] if proxies else []
-    assert steps == [*proxies, "api.relist/worker-1", *on_masters]
+def test_no_kube_proxy_restarts_if_a_newer_pod_may_serve_or_the_api_may_have_moved(settings):
+    assert stalled_proxies(**settings) == []
+
+
+def test_a_kube_proxy_is_left_alone_if_it_is_newer_or_restarts_with_docker():
+    newer = HostPod("newer", "kube-system", "kube-proxy-x7k2p", ("c1",))
+    assert stalled_proxies(by_host={"worker-1": (newer,), "worker-2": ()}) == ["api.proxy/worker-2"]
+    assert stalled_proxies(distro=KUBLR) == PROXIES
