@@ -56,7 +56,8 @@ def read_format(files: Mapping[str, str]) -> int:
 def outdated_values(files: Mapping[str, str], current: Mapping[str, str]) -> set[str]:
     """Return the names of the backup script's values that differ from these. The oldest scripts lack some."""
     script = _schedule_file(files, "backup-", ".sh")
-    installed = {name: re.findall(rf"^{name}=([^$\n]*)$", script, re.MULTILINE) for name in current}
+    assignments = re.findall(r"^(\w+)=([^$\n]*)$", script, re.MULTILINE)
+    installed = {name: [value for assigned, value in assignments if assigned == name] for name in current}
     return {name for name, found in installed.items() if found and shlex.quote(current[name]) not in found}
 
 

@@ -9,6 +9,7 @@ import shlex
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
+from functools import lru_cache
 
 lazy from jinja2 import DictLoader, Environment, StrictUndefined  # a restore only reads schedules
 
@@ -437,10 +438,16 @@ def _shared_file_arguments(facts: HostFacts) -> tuple[str, ...]:
     return tuple(word for path in facts.api.shared_files for word in (path, json.dumps(path)))
 
 
-def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object]) -> str:
+@lru_cache(maxsize=1)
+def _environment(templates: frozenset[tuple[str, str]]) -> Environment:
+    """Return an environment that compiles each template once, for all masters and jobs."""
     # Autoescaping is off, because these are unit files and shell scripts. Each value is either shell-quoted or comes
     # from the inventory, whose patterns allow no quotes.
-    environment = Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701
+    return Environment(loader=DictLoader(dict(templates)), undefined=StrictUndefined, keep_trailing_newline=True)  # noqa: S701
+
+
+def _render(templates: Mapping[str, str], name: str, values: Mapping[str, object]) -> str:
+    environment = _environment(frozenset(templates.items()))
     return environment.get_template(f"{UNIT_TEMPLATE_PREFIX}{name}").render(values)
 
 

@@ -3,6 +3,7 @@
 import ipaddress
 import re
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from urllib.parse import urlsplit
 
 from orchestrator.core.hosts.host_facts import HostFacts
@@ -34,6 +35,7 @@ def url_ports(urls: str) -> frozenset[int]:
     return frozenset(int(port) for port in re.findall(r":([0-9]{1,5})/?(?=[,;\s]|$)", urls))
 
 
+@lru_cache  # parsing is slow, and every check and step of a host asks for the same few addresses
 def is_address(text: str) -> bool:
     try:
         ipaddress.ip_address(text)
@@ -50,6 +52,7 @@ def needs_resolving(name: str) -> bool:
     return not is_address(name) and name != "localhost"
 
 
+@lru_cache
 def is_loopback(text: str) -> bool:
     return is_address(text) and ipaddress.ip_address(text).is_loopback
 
@@ -214,6 +217,7 @@ def parse_address(text: str) -> str:
     return str(getattr(address, "ipv4_mapped", None) or address)
 
 
+@lru_cache
 def _kernel_hex(address: str) -> str:
     """Format an address as /proc/net/tcp does: as 32-bit little-endian words in hex."""
     packed = ipaddress.ip_address(address).packed
