@@ -4,9 +4,10 @@ The plan comes from the product's own planner and templates. Every builder retur
 values that it cares about with keyword arguments, ``dataclasses.replace`` or ``model_copy``.
 """
 
-from collections.abc import Mapping
+import pickle
+from collections.abc import Callable, Mapping
 from dataclasses import fields, replace
-from functools import cache
+from functools import cache, wraps
 
 from orchestrator.adapters.templates import read_templates
 from orchestrator.core.backups.locations import HostLocation
@@ -214,6 +215,21 @@ def kubectl(user: str = "ops", **settings) -> KubectlCommand:
     return kubectl_on(master, master.paths.kubeconfig, inventory().model_copy(update={"hosts": (master,)}))
 
 
+def _shared[**P](build: Callable[P, Plan]) -> Callable[P, Plan]:
+    """Plan once for equal arguments, which most tests have. A test that patches the planner must call it itself."""
+    plans: dict[bytes, Plan] = {}
+
+    @wraps(build)
+    def shared(*arguments: P.args, **options: P.kwargs) -> Plan:
+        key = pickle.dumps((arguments, options))  # facts have dicts, so they cannot be hashed
+        if key not in plans:
+            plans[key] = build(*arguments, **options)
+        return plans[key].model_copy()  # a plan caches its text, which a test may want in another form
+
+    return shared
+
+
+@_shared
 def plan(
     cluster: Inventory | None = None,
     views: Mapping[str, HostFacts] | None = None,

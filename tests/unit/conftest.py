@@ -16,9 +16,11 @@ def pytest_collection_finish():
     gc.freeze()
 
 
-@pytest.fixture(autouse=True)
-def _no_processes(monkeypatch):
+@pytest.fixture(autouse=True, scope="module")
+def _no_processes():
     def refuse(*_, **__):
         pytest.fail("a test that starts a process belongs in tests/integration")
 
-    monkeypatch.setattr(subprocess.Popen, "__init__", refuse)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(subprocess.Popen, "__init__", refuse)
+        yield

@@ -6,6 +6,7 @@ import json
 import os
 import tarfile
 from base64 import b64encode
+from functools import cache
 
 import pytest
 import yaml
@@ -84,16 +85,19 @@ def write_tar(path, files):
     return path
 
 
+@cache
 def mirror_pods(node, extra):
     texts = list(FileTree(lost_masters.archive()[node]).glob("/etc/kubernetes/manifests/*").values())
     texts += [static_pod(name, PKI) for name in ("kube-scheduler", "kube-controller-manager")]
     texts.append(static_pod(extra, "/etc/kubernetes/vip.conf"))
+    pods = {}
     for pod in map(yaml.safe_load, texts):
         name = f"{pod['metadata']['name']}-{node}"
         pod["spec"]["containers"][0].setdefault("command", [pod["metadata"]["name"]])
         pod["metadata"] |= {"name": name, "namespace": "kube-system", "annotations": {MIRROR_ANNOTATION: "hash"}}
         pod["spec"]["nodeName"] = node
-        yield f"pods/kube-system/{name}", json.dumps(pod).encode()
+        pods[f"pods/kube-system/{name}"] = json.dumps(pod).encode()
+    return pods
 
 
 async def derive(folder, extra_pod="kube-vip"):

@@ -1,5 +1,6 @@
 """Small objects as JSON, and the forecast for them. All that have a namespace are in `shop`."""
 
+import copy
 import json
 from dataclasses import replace
 
@@ -51,8 +52,21 @@ def running(name, uid="", image="app:1", **fields):
     return HostPod(uid or f"shop/{name}", "shop", name, ("c1",), {"app": image}, **fields)
 
 
+_DECODED = {}
+
+
+class _Store(OutlineStore):
+    """Decodes each value once for all tests. JSON is slow to decode, and generated histories repeat their objects."""
+
+    def get(self, kind, name, view=None):
+        key = (view or kind, self.plain_value(kind, name))
+        if _DECODED.get(key) is None:  # every store must find out for itself what is unreadable
+            _DECODED[key] = super().get(kind, name, view)
+        return copy.deepcopy(_DECODED[key])
+
+
 def store(objects):
-    result = OutlineStore(b"/registry/")
+    result = _Store(b"/registry/")
     for kind, name, content in (stored("Namespace", "shop"), *objects):
         result.put(kind, name, content if isinstance(content, bytes) else json.dumps(content).encode())
     return result
