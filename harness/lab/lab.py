@@ -316,10 +316,14 @@ class Lab:
         change_image = f"sed -i s/{POD_IMAGES[0]}/{image}/ /etc/kubernetes/manifests/etcd.manifest"
         self._start_afresh(f"{_RESEED}rm -r {DATA}/member\n{change_image}")
 
-    def _start_afresh(self, prepare_master: str) -> None:
+    def clear(self) -> None:
+        """Reset switches and files on every host, except etcd's data, and leave the cluster stopped."""
         conf = standin_conf(self.addresses).encode()
         each(HOSTS, self._wake)
         each(HOSTS, lambda host: self.exec(host.name, ["sh", "-c", _CLEAR], conf))
+
+    def _start_afresh(self, prepare_master: str) -> None:
+        self.clear()
         each(MASTERS, lambda host: self.exec(host.name, ["sh", "-c", prepare_master]))
         each(HOSTS, lambda host: self.exec(host.name, ["systemctl", "start", "kublr"]))
         wait(self.is_healthy, "a healthy cluster")

@@ -1,4 +1,4 @@
-"""The undo of every release's recorded run can be planned. Only the last release also runs in the lab."""
+"""The undo of every release's recorded run can be planned. The lab undoes those of only a few releases."""
 
 import json
 from dataclasses import replace

@@ -98,11 +98,14 @@ def inventory(lab: Lab, tmp_path: Path) -> Callable[[Change], Path]:
 
 
 @pytest.fixture
-def scene(
-    fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, inventory: Callable[[Change], Path]
-) -> Scene:
-    """A cluster with writes after its backup. Worker restarts are turned off, because they are slow."""
-    quick = inventory(lambda document: document.update(policies={"volumes": "none", "workers": {"restart": "none"}}))
+def quick(inventory: Callable[[Change], Path]) -> Path:
+    """An inventory without worker restarts, because they are slow."""
+    return inventory(lambda document: document.update(policies={"volumes": "none", "workers": {"restart": "none"}}))
+
+
+@pytest.fixture
+def scene(fresh: Lab, laptop: Laptop, other_laptop: Laptop, backup: Backup, quick: Path) -> Scene:
+    """A cluster with writes after its backup."""
     scene = Scene(fresh, laptop, other_laptop, backup, quick, truth.value_digests(fresh, KNOWN))
     scene.write_after_backup()
     return scene

@@ -27,8 +27,8 @@ REMOVE_SCHEDULE = (
 )
 
 
-def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
-    """Run a release's backup, schedule and plan, kill its restore mid-outage, and copy its files to ``target``."""
+def release_laptop(lab: Lab, commit: str, work: Path) -> tuple[Laptop, Path]:
+    """Return a laptop with the release, and its inventory. Neither puts this machine's names into a recording."""
     shutil.copy(lab.folder / "id_ed25519", work)
     shutil.copy(lab.folder / "known_hosts", work)
     document = yaml.safe_load(lab.inventory.read_text())
@@ -38,6 +38,12 @@ def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
     inventory.write_text(yaml.safe_dump(document, sort_keys=False))
     laptop = with_release(Laptop(work / "laptop", lab.folder / "sudo-password"), commit)
     laptop.program = ("unshare", "--uts", "sh", "-c", 'hostname laptop && exec "$@"', "-", *laptop.program)
+    return laptop, inventory
+
+
+def record(lab: Lab, commit: str, target: Path, work: Path) -> None:
+    """Run a release's backup, schedule and plan, kill its restore mid-outage, and copy its files to ``target``."""
+    laptop, inventory = release_laptop(lab, commit, work)
 
     def succeeds(*arguments: str | Path) -> None:
         ended = laptop.run(*arguments, "-i", inventory)
