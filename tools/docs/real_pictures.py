@@ -1,4 +1,4 @@
-"""Draw the README's pictures from commands that run on a terminal against real Kubernetes."""
+"""Take the README's pictures and the samples of a restore from commands on a terminal, against real Kubernetes."""
 
 import re
 import shlex
@@ -8,6 +8,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import yaml
 from rich.text import Text
 
 from harness.commands import each
@@ -16,15 +17,23 @@ from harness.real.applications import Applications
 from harness.real.cluster import RealCluster
 from harness.terminal import Terminal
 from tools.demo.narration import COLUMNS
+from tools.docs import markdown
 from tools.docs.pictures import SHOWN_HOME, draw_lines, screen_lines
 
-INVENTORY = "prod-1.yml"
+CLUSTER = "prod-1"
+INVENTORY = f"{CLUSTER}.yml"
 BACKUP = "backup.db"
+_PLAN = f"plan -i {INVENTORY} --snapshot {BACKUP}"
+_RESTORE = f"restore -i {INVENTORY} --snapshot {BACKUP}"
+_QUESTION = "Type the cluster's name"
+_PAGE_COLUMNS = 100
 _PAUSE_S = 20
 
 
 def prepare_laptop(real: RealCluster, home: Path) -> Laptop:
-    shutil.copy(real.inventory, home / INVENTORY)
+    inventory = yaml.safe_load(real.inventory.read_text()) | {"cluster": CLUSTER}
+    del inventory["policies"]["workers"]  # the lab's is not the default
+    (home / INVENTORY).write_text(yaml.safe_dump(inventory))
     for name in ("id_ed25519", "known_hosts"):
         shutil.copy(real.folder / name, home)
     return Laptop(home, None, {"COLUMNS": str(COLUMNS)})
@@ -34,7 +43,7 @@ def type_command(laptop: Laptop, command: str, answer: str = "") -> list[Text]:
     """Run a command, and return the screen with the command and its output. Raises RuntimeError if it fails."""
     with Terminal(laptop, *shlex.split(command)[1:]) as window:
         if answer:
-            window.until("Type the cluster's name")
+            window.until(_QUESTION)
             window.type(f"{answer}\n")
         if window.end():
             raise RuntimeError(window.seen.decode())
@@ -50,7 +59,7 @@ def draw_undo(real: RealCluster, laptop: Laptop) -> None:
     real.kubectl("patch", "configmap/conf", "-n", "pay", '--patch={"data": {"mode": "test", "currency": null}}')
     changes = type_command(laptop, f"orchestrator changes -i {INVENTORY} -n pay --since {_PAUSE_S - 5}s -q")
     suggested = changes[-1].plain.removeprefix("  to undo  ")
-    undo = type_command(laptop, f"{suggested} -q", real.machines.name)
+    undo = type_command(laptop, f"{suggested} -q", CLUSTER)
     if real.objects("configmaps")["pay/conf"]["data"] != {"mode": "live", "currency": "EUR"}:
         raise RuntimeError("the undo has not brought the values back")
     draw_lines([*changes, Text(), *undo], "changes", "changes")
@@ -72,8 +81,46 @@ def lose_quorum(real: RealCluster) -> None:
 
 def draw_plan(laptop: Laptop) -> None:
     """Draw a whole plan, without the progress that precedes it."""
-    command = f"plan -i {INVENTORY} --snapshot {BACKUP}"
-    draw_lines(type_command(laptop, f"orchestrator {command} -q"), "plan", command)
+    draw_lines(type_command(laptop, f"orchestrator {_PLAN} -q"), "plan", _PLAN)
+
+
+def sample(laptop: Laptop, command: str, *, is_run: bool = True) -> str:
+    """Return a plan, or the result of a run."""
+    screen = type_command(laptop, f"orchestrator {command} -q", CLUSTER if is_run else "")
+    lines = [line.plain.rstrip() for line in screen[1:]]
+    first = next(number for number, line in enumerate(lines) if line.startswith("result " if is_run else "Restore "))
+    return "\n".join(lines[first:]) + "\n"
+
+
+def interrupt_restore(laptop: Laptop) -> None:
+    with Terminal(laptop, *shlex.split(_RESTORE)) as window:
+        window.until(_QUESTION)
+        window.type(f"{CLUSTER}\n")
+        window.until("stop etcd, and verify")
+        window.type("\x03")
+        window.end()
+
+
+def write_samples(real: RealCluster, laptop: Laptop) -> None:
+    """Type the commands of the pages on a restore and its undo, beginning in the outage."""
+    laptop.variables["COLUMNS"] = str(_PAGE_COLUMNS)
+    plan = sample(laptop, _PLAN, is_run=False)
+    interrupt_restore(laptop)
+    aborted = sample(laptop, f"abort -i {INVENTORY}")
+    restored = sample(laptop, f"{_RESTORE} --at end")
+    replace_blocks("restore", plan, restored)
+
+    real.save_snapshot(laptop.home / BACKUP)
+    sample(laptop, f"{_RESTORE} --override quorum-healthy")
+    replace_blocks("rollback", aborted, sample(laptop, f"rollback -i {INVENTORY}"))
+
+
+def replace_blocks(name: str, *samples: str) -> None:
+    page = markdown.ROOT / f"docs/{name}.md"
+    text = markdown.read(page)
+    for block, new in zip(markdown.blocks(text), samples, strict=True):
+        text = text.replace(block.text, new)
+    page.write_text(text, encoding="utf-8")
 
 
 def main() -> None:
@@ -88,6 +135,7 @@ def main() -> None:
             back_up_and_work(real, laptop)
             lose_quorum(real)
             draw_plan(laptop)
+            write_samples(real, laptop)
     finally:
         real.down()
 

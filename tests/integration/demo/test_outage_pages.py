@@ -1,4 +1,7 @@
-"""The samples of the pages on an outage come from the demo, in which the operator types the pages' commands."""
+"""The operator types the commands of the pages on an outage into the demo.
+
+`make docs-pictures` takes the samples of a restore and its undo from a real cluster. The others come from here.
+"""
 
 import time
 
@@ -21,19 +24,16 @@ def test_the_pages_show_what_their_commands_print(directory):
         (init,) = greeting_commands(visitor.wait_for_shell())
         visitor.cluster = "prod-1"
         visitor.run(f"cp ../snapshot.db backup.db && {init.partition(' --name')[0]} --name prod-1 -o prod-1.yml")
-        plan = visitor.run("orchestrator plan -i prod-1.yml --snapshot backup.db")
+        visitor.run("orchestrator plan -i prod-1.yml --snapshot backup.db")
         visitor.interrupt(RESTORE, "keep")
-        abort = visitor.run("orchestrator abort -i prod-1.yml")
-        result = visitor.run(f"{RESTORE} --at end")
+        visitor.run("orchestrator abort -i prod-1.yml")
+        visitor.run(f"{RESTORE} --at end")
         runs = visitor.run("orchestrator runs -i prod-1.yml")
         rollback = visitor.run("orchestrator rollback -i prod-1.yml --override old-quorum")
         visitor.leave()
-    print(plan, abort, result, runs, rollback)  # `pytest -rP` shows new samples
+    print(runs)  # `pytest -rP` shows new samples
     assert "stay down" in " ".join(rollback.split()), "if the copy fails, the old data is moved back without a prompt"
-
-    outputs = {"restore": [plan, result], "rollback": [abort, rollback], "resume": [runs]}
-    for page, printed in outputs.items():
-        assert_samples(page, printed, directory)
+    assert_samples("resume", [runs], directory)
 
 
 def test_the_page_on_check_shows_what_it_prints(directory):
