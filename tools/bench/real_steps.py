@@ -80,13 +80,15 @@ def steps(scene: Scene) -> Steps:
 def _restore_beside(scene: Scene, host: str) -> str:
     """Return a script that restores one member. The token differs from the old cluster's, as it should."""
     members = {member["peerURLs"][0]: member["name"] for member in scene.real.etcdctl("member", "list")["members"]}
+    # Earlier rounds have restored the same backup. A client that has seen a higher revision would never relist.
+    bump = BUMP + scene.real.etcdctl("get", "none")["header"]["revision"]
     peer_url = f"https://{scene.real.machines.addresses[host]}:2380"
     arguments = [
         *("snapshot", "restore", SNAPSHOT, "--data-dir", _NEW, "--name", members[peer_url]),
         *("--initial-cluster", ",".join(f"{name}={url}" for url, name in members.items())),
         *("--initial-advertise-peer-urls", peer_url),
         *("--initial-cluster-token", f"bench-{Path(scene.backup).name}"),
-        *("--bump-revision", str(BUMP), "--mark-compacted"),
+        *("--bump-revision", str(bump), "--mark-compacted"),
     ]
     return f"rm -rf {_NEW} && {TOOL} {' '.join(arguments)}"
 
