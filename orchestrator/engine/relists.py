@@ -27,7 +27,7 @@ from orchestrator.core.inventory.declared import Restart
 from orchestrator.core.model.plan import Phase, Plan, Query, Step
 from orchestrator.core.model.step_name import RELIST_STEPS, StepName
 from orchestrator.core.runs.parked_pods import planned_queries
-from orchestrator.core.runs.pod_steps import is_for_stalled_client, relist_queues, triggering_pods
+from orchestrator.core.runs.pod_steps import is_for_stalled_client, is_for_stalled_proxy, relist_queues, triggering_pods
 from orchestrator.core.verification.api_queries import API_READY_SCRIPT
 from orchestrator.engine.late_masters import LateMasters
 from orchestrator.engine.steps import StepRunner
@@ -158,9 +158,9 @@ class Relists:
         inventory = self.plan.inventory
         batch_size = inventory.policies.workers.batch_size(len(inventory.workers))
         hosts = {host.name for host in (*inventory.workers, *inventory.hosts_to_stop)}
-        for name, group in groupby(steps, lambda step: step.name):
+        for _, group in groupby(steps, lambda step: step.name):
             same = [step for step in group if step.host in hosts]
-            # A kube-proxy's rules stay in place while it restarts, so batches would only delay the next steps.
-            size = len(hosts) if name == StepName.API_PROXY else batch_size
+            # Such a kube-proxy keeps its rules, and any of them may be the one that a new pod's clients use.
+            size = len(hosts) if all(map(is_for_stalled_proxy, same)) else batch_size
             for start in range(0, len(same), size):
                 yield same[start : start + size]

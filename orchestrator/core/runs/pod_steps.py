@@ -29,7 +29,7 @@ def due_steps(plan: Plan, name: StepName, with_replaced_pods: Collection[str]) -
 
 def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step], list[Step]]:
     """Split the steps, so that no parked pod or stalled kubelet waits until every kube-proxy has restarted."""
-    stalled_proxies = [step for step in steps if step.name == StepName.API_PROXY and is_for_stalled_client(step)]
+    stalled_proxies = list(filter(is_for_stalled_proxy, steps))
     steps = steps[len(stalled_proxies) :]  # they are planned first
     for_services = list(takewhile(lambda step: step.name == StepName.API_RELIST, steps))
     for_parked = []
@@ -44,6 +44,10 @@ def relist_queues(steps: Sequence[Step]) -> tuple[list[Step], list[Step], list[S
 def is_for_stalled_client(step: Step) -> bool:
     """Return whether the step only ends a back-off. The host cannot tell when that is pointless."""
     return isinstance(step.act, Script) and "stalled" in step.act.values
+
+
+def is_for_stalled_proxy(step: Step) -> bool:
+    return step.name == StepName.API_PROXY and is_for_stalled_client(step)
 
 
 def triggering_pods(step: Step) -> list[str]:

@@ -65,8 +65,8 @@ def test_kube_proxies_follow_the_restored_pods_and_a_parked_pod_waits_for_neithe
         "api.relist/worker-1": 5,
         "api.relist/worker-2": 5,
         "api.proxy/worker-1": 9,
-        "api.proxy/worker-2": 9,
-        "api.dns/master-1": 10,
+        "api.proxy/worker-2": 10,
+        "api.dns/master-1": 11,
     }
 
 

@@ -9,7 +9,7 @@ await_api() (
     while :; do
         find_api "$port" "$@"
         if [ "$ready" = ok ] || needs_login || [ "$(date +%s)" -ge "$deadline" ]; then break; fi
-        if [ -n "$ready" ]; then sleep 0.15; else sleep 0.5; fi
+        if [ -n "$ready" ]; then sleep 0.3; else sleep 0.7; fi
     done
     if needs_login && log_in "$private"; then
         response=$(readyz_with_login)
