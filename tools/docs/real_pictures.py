@@ -31,11 +31,12 @@ _PAUSE_S = 20
 
 
 def prepare_laptop(real: RealCluster, home: Path) -> Laptop:
-    inventory = yaml.safe_load(real.inventory.read_text()) | {"cluster": CLUSTER}
+    inventory = yaml.safe_load(real.inventory.read_text()) | {"cluster": CLUSTER, "defaults": {"user": "ops"}}
     del inventory["policies"]["workers"]  # the lab's is not the default
     (home / INVENTORY).write_text(yaml.safe_dump(inventory))
+    (home / ".ssh").mkdir(mode=0o700)
     for name in ("id_ed25519", "known_hosts"):
-        shutil.copy(real.folder / name, home)
+        shutil.copy(real.folder / name, home / ".ssh")
     return Laptop(home, None, {"COLUMNS": str(COLUMNS)})
 
 
@@ -68,6 +69,7 @@ def draw_undo(real: RealCluster, laptop: Laptop) -> None:
 def back_up_and_work(real: RealCluster, laptop: Laptop) -> None:
     applications = Applications(real)
     applications.deploy()
+    applications.kubectl("delete", "pod/archive", "pv/archive-disk")  # its terminating PVC is a rare case
     real.save_snapshot(laptop.home / BACKUP)
     applications.work(applications.finish_invoice, applications.upgrade_wiki)
     real.kubectl("create", "configmap", "order-1042", "--from-literal=state=paid")
