@@ -119,9 +119,10 @@ class Site:
 
     async def start(self, host, *jobs):
         """Do what the timers would. A job that fails has recorded why."""
-        await self.cluster.run(
-            host, "".join(f"systemctl start orchestrator-{job}-demo.service || true; " for job in jobs)
-        )
+        starts = "".join(f"systemctl start orchestrator-{job}-demo.service || true; " for job in jobs)
+        # A job starts the uploader, which must not run on into the next change, and keep the share busy.
+        is_uploading = '[ "$(systemctl is-active orchestrator-upload-demo.service)" = activating ]'
+        await self.cluster.run(host, f"{starts}while {is_uploading}; do sleep 0.2; done")
 
     async def stop_etcd(self, hosts):
         await self.on(hosts, f"mv {MANIFESTS}/etcd.yaml /root; while pgrep -x etcd >/dev/null; do sleep 0.3; done")
