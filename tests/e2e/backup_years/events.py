@@ -1,6 +1,7 @@
 """What happens to a schedule in a year. Each event yields after every change, with the verdict that it expects."""
 
 import asyncio
+import inspect
 import json
 import shlex
 
@@ -307,4 +308,4 @@ async def the_directory_is_opened_to_everyone(site, host):
     yield "ok"
 
 
-EVENTS = [function for name, function in globals().copy().items() if hasattr(function, "__code__") and name[0] != "_"]
+EVENTS = list(filter(inspect.isasyncgenfunction, globals().copy().values()))
