@@ -96,6 +96,9 @@ def outage(real, laptop):
 def test_kubelet_runs_either_the_manifest_or_its_copy(outage):
     outage.on(MASTERS, f"systemctl stop kubelet && {LEFTOVER} && {restore_into('/var/lib/etcd-first')}")
     outage.on(MASTERS, "systemctl start kubelet && sleep 30")
+    # Between the two pods, kubelet may wait for an API server that has just lost its etcd.
+    is_closed = "flock -n /var/lib/etcd/member/snap/db true && flock -n /var/lib/etcd-first/member/snap/db true"
+    outage.on(MASTERS, f"while {is_closed}; do sleep 1; done")
     outage.recover()
     assert all(command.startswith("ssh") for command in outage.commands)
 
