@@ -187,7 +187,7 @@ def test_cluster_that_lost_everything_is_restored_from_the_uploads(fresh: Lab, l
         each(uploaders, lambda master: fresh.exec(master.name, ["rm", "-rf", folder, "/root/store"]))
     # Both masters began at the same moment, but neither has overwritten the other's files.
     assert {json.loads(path.read_text())["host"] for path in copy.glob("*.json")} == {"master-1", "master-2"}
-    assert len(list(copy.glob("wal/*"))) == 2
+    assert len(list(copy.glob("wal/0*"))) == len(list(copy.glob("wal/pieces/0*"))) == 2
     each(MASTERS, lambda master: fresh.damage(master.name))
 
     source = ("--snapshot", f"{copy}/", "--wal", copy, "--at", "end")
