@@ -20,17 +20,41 @@ case $* in
 esac
 """
 FAST_SYSTEMCTL = """#!/bin/sh
-runs() { IFS=' ,' read -r _ pid _ <"/run/systemctl/$1.service"; [ -e "/proc/${pid:-0}/exe" ] && pid=; } 2>/dev/null
-case $* in
-is-*" --quiet orchestrator-"*) [ -e "/etc/systemd/system/$3" ] || exit 3 ;;
-"is-active docker kublr-kubelet") runs docker && runs kublr-kubelet && exec printf 'active\\nactive\\n' ;;
-"is-active docker.service") runs docker && exec echo active ;;
-*orchestrator-* | *ActiveState* | *DropIn* | *PID*) ;;
---version | show*ExecStart* | show*EnvironmentFiles*)
-    answer="/run/answer $*"
+runs() {
+    pid=
+    IFS=' ,' read -r _ pid _ <"/run/systemctl/$1"
+    [ -e "/proc/${pid:-0}/exe" ]
+} 2>/dev/null
+
+# Fails unless each installed service among the arguments runs, and is neither masked nor disabled.
+read_pids() {
+    for unit; do
+        [ "${unit##*.}" = service ] && [ -e "/etc/systemd/system/$unit" ] || continue
+        [ ! -e "/var/lib/systemctl/$unit.masked" ] && [ ! -e "/var/lib/systemctl/$unit.disabled" ] || return
+        runs "$unit" || return
+        pids="$pids $pid"
+    done
+}
+
+answer_once() {
+    answer="/run/answer $*$pids"
     [ -e "$answer" ] || { "$0-slow" "$@" >"$answer.$$" && mv "$answer.$$" "$answer"; } || exit
     exec cat "$answer"
+}
+
+pids=
+case $* in
+"is-failed --quiet orchestrator-"*) [ -e "/run/systemctl/$3.failed" ] || exit 1 ;;
+"is-active --quiet orchestrator-"*.timer) if runs "$3"; then exit; else exit 3; fi ;;
+"is-active --quiet orchestrator-"*) runs "$3" || exit 3 ;;
+"is-active docker kublr-kubelet")
+    runs docker.service && runs kublr-kubelet.service && exec printf 'active\\nactive\\n'
     ;;
+"is-active docker.service") runs docker.service && exec echo active ;;
+*orchestrator-* | *DropIn*) ;;
+show*ActiveState*.service | show*PID*.service) read_pids "$@" && answer_once "$@" ;;
+*ActiveState* | *PID*) ;;
+--version | show*ExecStart* | show*EnvironmentFiles* | show*FirmwareTimestamp*) answer_once "$@" ;;
 esac
 exec "$0-slow" "$@"
 """
