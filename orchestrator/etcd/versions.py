@@ -26,7 +26,7 @@ def find_versions(text: str) -> Iterator[tuple[int, int, int]]:
     The `v` and the second dot tell a version from a registry's address, or from an API version.
     """
     for match in _VERSION.finditer(text):
-        begins_word = not text[: match.start()][-1:].isalnum()
+        begins_word = not text[match.start() - 1 : match.start()].isalnum()
         if begins_word and match[0].startswith("v") and text.startswith(".", match.end("minor")):
             yield _numbers(match)
 
