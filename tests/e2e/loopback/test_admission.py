@@ -136,7 +136,8 @@ def test_suggested_commands_create_the_missing_bindings(plane, tmp_path):
     )
     assert len(findings) == 2
     for finding in findings:
-        plane.kubectl(*finding.remedy.split("`")[1].split()[1:])
+        command = finding.remedy.split("`")[1].replace("CONTEXT", "admin")
+        plane.kubectl(*command.split()[1:])
     grants = stored_settings(plane).grants
     assert not list(check_bindings(builders.inventory(), "master-1", newest, grants))
 

@@ -1,6 +1,7 @@
 """Block a recovery, and follow the steps that it prints."""
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -25,7 +26,7 @@ def follow_steps(plane, ended, state=None):
     for line in re.findall(r"^ +((?:kubectl|orchestrator) .*)", ended.out.split("manual steps")[1], re.MULTILINE):
         program, *words = shlex.split(line)
         if program == "kubectl":
-            path = {"PATH": str(plane.programs["kubectl"].parent)}
+            path = {"PATH": f"{plane.programs['kubectl'].parent}:{os.defpath}"}
             subprocess.run(["/bin/sh", "-c", line], check=True, cwd=plane.folder, env=path, timeout=120)
         else:
             repeated = orchestrator(plane, *words, state=state)
