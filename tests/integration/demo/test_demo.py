@@ -110,7 +110,7 @@ def test_newcomer_restores_without_reading_the_docs(directory: Path) -> None:
 
 
 def test_suggestions_lead_from_the_disaster_to_ready_nodes(directory: Path) -> None:
-    """The visitor types only what the screen suggests."""
+    """The visitor repairs the cluster only with what the screen suggests."""
     with visit(directory, "--keys", "100", "--yourself") as visitor:
         (command,) = greeting_commands(visitor.wait_for_shell())
         for expected in ("orchestrator init", "orchestrator check", "orchestrator restore"):
@@ -118,7 +118,9 @@ def test_suggestions_lead_from_the_disaster_to_ready_nodes(directory: Path) -> N
             output = visitor.run(command)
             assert_no_broken_word(output)
             command = next_command(output)
-        assert visitor.run(command).split().count("Ready") == 5
+        assert command.startswith("orchestrator check")  # The masters have no kubeconfig.
+        visitor.run(command)
+        assert visitor.run("kubectl get nodes").split().count("Ready") == 5
 
         visitor.run("ssh master-3 'systemctl stop kublr kublr-kubelet && docker stop $(docker ps -q)'")
         repair = next_command(visitor.run("orchestrator check"))
